@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Prerequisite, read_json, require, ticketcd};
+use crate::support::{Prerequisite, Until, read_json, require, ticketcd};
 
 /// A busy machine can make any fsync slower, but none of the delayed ones faster. So only lower bounds are asserted, and the slow member
 /// need only be pointed out if the other disks were as fast as usual.
@@ -10,13 +10,14 @@ use crate::support::{Prerequisite, read_json, require, ticketcd};
 fn a_follower_with_a_slow_disk_is_pointed_out() {
     const SCENARIO: &str = r#"
         name = "slow-follower"
-        load = { buyers = 30, warm_up = "0s", duration = "6s", timeout = "5s", arrivals.constant.rate = 40, workload.kv.key_space_size = 50 }
+        load = { buyers = 30, warm_up = "0s", timeout = "5s", arrivals.constant.rate = 40, workload.kv.key_space_size = 50 }
         fault = [{ at = "100ms", inject.disk = { target = "follower", trouble.slow_sync = "100ms", for = "5500ms" } }]
     "#;
     require(Prerequisite::Fuse);
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("slow.toml"), SCENARIO).unwrap();
-    let output = ticketcd(&["run", "slow.toml", "--seed", "1", "--out", "run", "--verbose"]).current_dir(directory.path()).run();
+    let end = Until::Elapsed { time: "6s", because: "the disk must be slow for nearly the whole load, or its median fsync would be fast" };
+    let output = ticketcd(&["run", "slow.toml", "--seed", "1", "--out", "run", "--verbose"]).until(end).current_dir(directory.path()).run();
     let result = read_json(&directory.path().join("run/result.json"));
     let name = &result["faults"][0]["members"][0];
     let members = result["resources"]["members"].as_array().unwrap();

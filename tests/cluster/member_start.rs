@@ -15,7 +15,7 @@ use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Testbed, TestbedError};
 
-use crate::support::{etcd_binary, eventually, local_options, ticketcd};
+use crate::support::{Until, etcd_binary, eventually, local_options, ticketcd};
 
 /// A script that runs a line of shell, and then etcd.
 fn wrapper(directory: &Path, line: &str) -> PathBuf {
@@ -38,10 +38,11 @@ fn members_get_etcds_assertions_but_no_proxy_and_no_flag_from_the_environment() 
     let url = format!("http://{}", proxy.local_addr().unwrap());
     let etcd = wrapper(directory.path(), r#"echo "inherited: [$ETCD_VERIFY] [$ETCD_NAME]" >&2"#);
     let out = directory.path().join("run");
-    ticketcd(&["run", "kv", "--set", "load.duration=1s", "--set", "load.operations_min=20", "--set", "load.buyers=2", "--etcd"])
+    ticketcd(&["run", "kv", "--set", "load.buyers=2", "--etcd"])
         .arg(etcd)
         .arg("--out")
         .arg(&out)
+        .until(Until::Operations(200))
         .envs(&["HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "ALL_PROXY"].map(|name| (name, url.as_str())))
         .env_remove("NO_PROXY")
         .env_remove("no_proxy")

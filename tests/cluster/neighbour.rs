@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::member::Member;
-use crate::support::{Output, Running, Ticketcd, etcd_binary, eventually, read_json, ticketcd, ticketcd_via};
+use crate::support::{Output, Running, Ticketcd, Until, etcd_binary, eventually, read_json, ticketcd, ticketcd_via};
 
 const QUOTA: i64 = 16 << 20;
 /// etcd looks for expired leases twice a second, and the machine may be busy. An unlimited load of leases causes several times this.
@@ -74,14 +74,14 @@ impl Neighbourhood {
     }
 
     /// A run of an otherwise empty scenario with these settings.
-    fn run(&self, settings: &[&str]) -> Ticketcd {
-        std::fs::write(self.member.directory().join("empty.toml"), "name = 'guest'\nload.warm_up = '0s'\nload.duration = '2s'\n").unwrap();
-        self.command(&["run", "empty.toml", "--out", "run"]).set(settings)
+    fn run(&self, end: Until<'_>, settings: &[&str]) -> Ticketcd {
+        std::fs::write(self.member.directory().join("empty.toml"), "name = 'guest'\nload.warm_up = '0s'\n").unwrap();
+        self.command(&["run", "empty.toml", "--out", "run"]).until(end).set(settings)
     }
 
-    /// Starts a run that would take a minute, and waits until it has granted some leases.
+    /// Starts a run that goes on until it is stopped, and waits until it has granted some leases.
     async fn start_granting(&self, settings: &[&str]) -> Running {
-        let run = self.run(&[LONG_LEASES, "load.duration='60s'"]).set(settings).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let run = self.run(Until::Stopped, &[LONG_LEASES]).set(settings).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         eventually("the run grants leases", async || self.keys_of_runs().await > 100).await;
         run
     }
@@ -223,9 +223,9 @@ async fn finish(run: Running) -> Output {
 }
 
 /// Runs a load to its normal end, and returns its output and its result.
-async fn run_harmlessly(settings: &[&str]) -> (Output, Value) {
+async fn run_harmlessly(end: Until<'_>, settings: &[&str]) -> (Output, Value) {
     let cluster = Neighbourhood::start().await;
-    let output = cluster.run(settings).run_within(PATIENCE).await;
+    let output = cluster.run(end, settings).run_within(PATIENCE).await;
     output.expect_code(0);
     let result = cluster.result();
     cluster.expect_clean(&output).await;
@@ -256,15 +256,17 @@ async fn no_workload_harms_the_neighbour() {
         Workload::Api(Default::default()),
         Workload::Coordination(Default::default()),
     ];
+    let end = Until::Elapsed { time: "2s", because: "a lease of the neighbour has to expire while the load runs" };
     for settings in workloads.iter().filter_map(demanding_settings) {
-        run_harmlessly(settings).await;
+        run_harmlessly(end, &[settings, &["load.operations_min=50"]].concat()).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_load_of_expiring_leases_is_slowed_down_and_says_so() {
-    let load = ["load.workload.kv={put=1,put_ttl='1s'}", "load.buyers=256", "load.duration='5s'"];
-    let (output, result) = run_harmlessly(&load).await;
+    let load = ["load.workload.kv={put=1,put_ttl='1s'}", "load.buyers=256"];
+    let end = Until::Elapsed { time: "5s", because: "the test measures the rate of the load while its leases expire" };
+    let (output, result) = run_harmlessly(end, &load).await;
     output.expect_unwrapped("ticketcd: it slowed the load down so that other clients' leases expire on time");
     assert!(result["load"]["operations_per_second"].as_f64().unwrap() < 350.0, "{output}");
 }
@@ -272,7 +274,8 @@ async fn a_load_of_expiring_leases_is_slowed_down_and_says_so() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drivers_share_the_limit_and_a_slowed_load_meets_no_objective() {
     let cluster = Neighbourhood::start().await;
-    let run = cluster.run(&[LONG_LEASES, "load.drivers=2"]).args(&["--rate", "2000", "--objective", "put.response.p50 below 10s"]);
+    let end = Until::Elapsed { time: "2s", because: "the test counts how many leases the limit allows in this time" };
+    let run = cluster.run(end, &[LONG_LEASES, "load.drivers=2"]).args(&["--rate", "2000", "--objective", "put.response.p50 below 10s"]);
     let output = run.run_within(PATIENCE).await;
     output.expect_code(2).expect_unwrapped("but ticketcd slowed the load down");
     let revoked = cluster.result()["impact"]["leases_revoked"].as_u64().unwrap();
@@ -283,7 +286,8 @@ async fn drivers_share_the_limit_and_a_slowed_load_meets_no_objective() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_limit_on_leases_can_be_lifted() {
     let cluster = Neighbourhood::start().await;
-    let output = cluster.run(&[LONG_LEASES]).args(&["--rate", "500", "--allow", "leases"]).run_within(PATIENCE).await;
+    let run = cluster.run(Until::Operations(1_000), &[LONG_LEASES]).args(&["--rate", "500", "--allow", "leases"]);
+    let output = run.run_within(PATIENCE).await;
     let impact = &cluster.result()["impact"];
     assert!(impact["held_back"]["for_leases"] == 0 && impact["lease_limit"].is_null(), "{output}");
     cluster.expect_clean(&output).await;
@@ -294,7 +298,7 @@ async fn the_brake_leaves_room_for_the_clean_up() {
     // The tombstones of the first load are as large as its writes. The second has more bytes in flight than the quota has room for.
     let long_keys = "load.workload.kv={put=0,txn=1,txn_ops=50,key_size=400,key_space_size=1000000,sequential_keys=true}";
     for load in [[long_keys, "load.buyers=8"], ["load.workload.kv={val_size=700000,key_space_size=1000}", "load.buyers=128"]] {
-        let (output, result) = run_harmlessly(&[load[0], load[1], "load.duration='100s'", "load.timeout='10s'"]).await;
+        let (output, result) = run_harmlessly(Until::Stopped, &[load[0], load[1], "load.timeout='10s'"]).await;
         output.expect_unwrapped("The load was stopped early");
         let used = result["impact"]["database_bytes_after"].as_i64().unwrap();
         assert!((QUOTA / 8..QUOTA).contains(&used), "{output}");
@@ -311,8 +315,7 @@ async fn a_run_that_ends_early_removes_its_leases() {
     cluster.expect_clean(&output).await;
 
     let cluster = Neighbourhood::start().await;
-    let output =
-        cluster.run(&[LONG_LEASES, "load.duration='60s'"]).args(&["--abort-if", "put.response.p50>0.001ms"]).run_within(PATIENCE).await;
+    let output = cluster.run(Until::Stopped, &[LONG_LEASES]).args(&["--abort-if", "put.response.p50>0.001ms"]).run_within(PATIENCE).await;
     output.expect_code(3);
     cluster.expect_clean(&output).await;
 }
@@ -352,9 +355,8 @@ async fn a_second_ctrl_c_names_the_command_and_the_default_prefix_covers_the_run
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kept_keys_are_reported_and_stay_until_there_is_room_to_remove_them() {
     let mut cluster = Neighbourhood::start().await;
-    let run =
-        cluster.run(&["load.workload.kv={put=0,range=1,key_size=1000,key_space_size=2000}", "load.duration='500ms'", "load.buyers=2"]);
-    let output = run.set(&["load.operations_min=20"]).arg("--keep-data").run_within(PATIENCE).await;
+    let run = cluster.run(Until::Operations(100), &["load.workload.kv={put=0,range=1,key_size=1000,key_space_size=2000}", "load.buyers=2"]);
+    let output = run.arg("--keep-data").run_within(PATIENCE).await;
     assert_eq!(cluster.result()["impact"]["keys_left"], cluster.keys_of_runs().await);
     output.expect_code(0).expect_unwrapped("Left 2,001 keys in the cluster, as you asked.");
 
@@ -438,7 +440,7 @@ async fn the_brake_waits_for_a_member_that_rarely_commits() {
         client.put("/app/filler", vec![0; 100_000], None).await.unwrap();
     }
     client.hash().await.unwrap();
-    let run = ticketcd(&["run", "kv", "--endpoints", &member.endpoint().to_string(), "--clients", "16", "--duration", "100s"]);
+    let run = ticketcd(&["run", "kv", "--endpoints", &member.endpoint().to_string(), "--clients", "16"]).until(Until::Stopped);
     let run = run.set(&["load.workload.kv={put=1,range=0,txn=0,val_size=100000,key_space_size=10}", "load.warm_up='0s'"]);
     let output = run.current_dir(member.directory()).env("TICKETCD_CACHE", member.directory().join("cache")).run_within(PATIENCE).await;
     output.expect_unwrapped("Stopping the load before the cluster rejects writes");
@@ -452,8 +454,9 @@ async fn the_brake_waits_for_a_member_that_rarely_commits() {
 async fn the_plan_warns_of_large_writes_and_of_many_leases() {
     let cluster = Neighbourhood::start().await;
     let large = "load.workload.kv={put=1,range=9,val_size=100000,key_space_size=10}";
+    let end = Until::Elapsed { time: "1h", because: "the plan estimates the writes and the leases from the duration" };
     for (load, expected) in [(large, [true, false]), (LONG_LEASES, [false, true])] {
-        let output = cluster.run(&[load, "load.duration='1h'"]).arg("--dry-run").run_async().await;
+        let output = cluster.run(end, &[load]).arg("--dry-run").run_async().await;
         let plan = output.expect_code(0).unwrapped();
         assert_eq!(["may need 478 MiB", "1 s longer for every 750 leases"].map(|part| plan.contains(part)), expected, "{output}");
     }

@@ -7,7 +7,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 
-use crate::support::{Output, read_json, ticketcd};
+use crate::support::{Output, Until, read_json, ticketcd};
 
 /// A short sale on one member, with objectives.
 fn scenario(objectives: &str) -> String {
@@ -26,9 +26,6 @@ stock = {{ min = 1_000, max = 2_000 }}
 
 [load]
 buyers = 10
-warm_up = "0s"
-duration = "4s"
-timeout = "10s"
 arrivals.closed = {{ think = "20ms" }}
 
 {objectives}
@@ -38,7 +35,10 @@ arrivals.closed = {{ think = "20ms" }}
 
 /// Checks the directory again, as if its scenario had asked for these objectives.
 fn judged_again(directory: &Path, objectives: &str) -> Output {
-    std::fs::write(RunDir::new(directory).scenario(), scenario(objectives)).unwrap();
+    let file = RunDir::new(directory).scenario();
+    let mut recorded: toml::Table = std::fs::read_to_string(&file).unwrap().parse().unwrap();
+    recorded.extend(objectives.parse::<toml::Table>().unwrap());
+    std::fs::write(file, recorded.to_string()).unwrap();
     ticketcd(&["check"]).arg(directory).run()
 }
 
@@ -50,7 +50,9 @@ fn a_run_is_held_against_its_objectives_and_says_what_limited_it() {
     let impossible = "[[objective]]\nmetric = \"purchase.response.p50\"\nbelow = \"0.000001ms\"\n";
     std::fs::write(&file, scenario(&format!("{possible}{impossible}"))).unwrap();
     let directory = temporary.path().join("run");
+    // The buyers think for three seconds in all, which is long enough for three samples of the metrics.
     ticketcd(&["run", file.to_str().unwrap(), "--seed", "1", "--out", directory.to_str().unwrap()])
+        .until(Until::Operations(1_500))
         .run()
         .expect_code(3)
         .expect_text("MISSED    purchase.response.p50 was ");
@@ -126,11 +128,11 @@ fn a_full_database_stops_the_load_and_makes_the_run_invalid() {
     let text = r#"
         name = "full"
         cluster = { members = 1, flags = ["--quota-backend-bytes=4194304"] }
-        load = { buyers = 16, warm_up = "0s", duration = "120s", workload.kv = { put = 1, key_space_size = 20, val_size = 16384 } }
+        load = { buyers = 16, warm_up = "0s", workload.kv = { put = 1, key_space_size = 20, val_size = 16384 } }
     "#;
     std::fs::write(&file, text).unwrap();
     let out = directory.path().join("run").display().to_string();
-    let run = ticketcd(&["run", &file.display().to_string(), "--seed", "1", "--out", &out]).run();
+    let run = ticketcd(&["run", &file.display().to_string(), "--seed", "1", "--out", &out]).until(Until::Stopped).run();
     let result = read_json(&RunDir::new(&out).result());
     assert_eq!(run.code, Some(4), "{}", result["reasons"]);
     assert!(result["reasons"][0].as_str().unwrap().starts_with("The database reached its quota"), "{}", result["reasons"]);

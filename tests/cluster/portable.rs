@@ -11,7 +11,7 @@ use ticketcd_base::platform;
 use ticketcd_client::record::Sink;
 use ticketcd_history::run_dir::RunDir;
 
-use crate::support::{Prerequisite, Ticketcd, eventually, read_json, require, start_testbed, ticketcd, unwrapped};
+use crate::support::{Prerequisite, Ticketcd, Until, eventually, read_json, require, start_testbed, ticketcd, unwrapped};
 
 /// A working directory, with the temporary directory of its commands in it.
 struct Laptop(TempDir);
@@ -54,7 +54,8 @@ async fn a_lesson_runs_and_a_member_can_be_paused() {
     let laptop = Laptop::new();
     assert!(laptop.expect(0, &["lesson", "oversell", "--no-wait", "--out", "lesson"]).await.contains("Answer 2"));
     let pause = r#"fault=[{at="1s",inject.pause={target="follower",for="1s"}}]"#;
-    let text = laptop.expect(0, &["run", "demo-safe", "--set", pause, "--set", "load.duration=4s", "--verbose", "--out", "paused"]).await;
+    let run = laptop.command(&["run", "demo-safe", "--set", pause, "--verbose", "--out", "paused"]);
+    let text = run.until(Until::FaultsAreOver { operations: 200 }).run_async().await.expect_code(0).unwrapped();
     assert!(text.contains("Under pauses"), "{text}");
     assert!(laptop.is_clean());
 }
@@ -67,7 +68,8 @@ async fn an_existing_cluster_is_tested() {
     testbed.await_healthy(Duration::from_secs(60)).await.unwrap();
     let endpoint = testbed.members().find_map(|member| testbed.advertised_url(member)).unwrap();
     let laptop = Laptop::new();
-    laptop.expect(0, &["run", "demo-safe", "--endpoints", &endpoint, "--out", "run"]).await;
+    let run = laptop.command(&["run", "demo-safe", "--endpoints", &endpoint, "--out", "run"]);
+    run.until(Until::Operations(500)).run_async().await.expect_code(0);
     testbed.stop().await;
 }
 
@@ -75,7 +77,7 @@ async fn an_existing_cluster_is_tested() {
 async fn nothing_outlives_a_run_that_is_killed() {
     require(Prerequisite::Ps);
     let laptop = Laptop::new();
-    let run = laptop.command(&["run", "demo-safe", "--set", "load.duration=10m", "--out", "run"]);
+    let run = laptop.command(&["run", "demo-safe", "--out", "run"]).until(Until::Stopped);
     let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).into_tokio().spawn().unwrap();
     let is_etcd = |pid: &u32| fs::read_link(format!("/proc/{pid}/exe")).is_ok_and(|program| program.ends_with(Path::new("etcd")));
     eventually("three members run", async || laptop.processes().into_iter().filter(is_etcd).count() == 3).await;

@@ -10,7 +10,7 @@ use ticketcd_history::protocol::{MessageBody, Step};
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 
-use crate::support::{Prerequisite, read_json, require, ticketcd};
+use crate::support::{Prerequisite, Until, read_json, require, ticketcd};
 
 /// A run of puts and reads that has ended.
 struct Run {
@@ -20,13 +20,13 @@ struct Run {
 }
 
 impl Run {
-    fn of(cluster: &str, duration: &str, faults: &str) -> Self {
+    fn of(cluster: &str, end: Until<'_>, faults: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let load =
             "buyers = 6\nwarm_up = \"0s\"\ntimeout = \"1s\"\narrivals.closed = { think = \"5ms\" }\nworkload.kv = { put = 1, range = 1 }";
-        let scenario = format!("name = \"mine\"\n[cluster]\n{cluster}\n[load]\nduration = \"{duration}\"\n{load}\n{faults}");
+        let scenario = format!("name = \"mine\"\n[cluster]\n{cluster}\n[load]\n{load}\n{faults}");
         fs::write(directory.path().join("mine.toml"), scenario).unwrap();
-        let output = ticketcd(&["run", "mine.toml", "--verbose", "--out", "run"]).current_dir(&directory).run();
+        let output = ticketcd(&["run", "mine.toml", "--verbose", "--out", "run"]).until(end).current_dir(&directory).run();
         Self { directory, code: output.code, text: output.unwrapped() }
     }
 
@@ -49,12 +49,13 @@ impl Run {
 }
 
 const RECORDED: &str = "record_protocol = true";
+const AFTER_THE_FAULTS: Until<'_> = Until::FaultsAreOver { operations: 200 };
 
 #[test]
 fn members_that_never_sync_are_a_violation_without_any_fault() {
     require(Prerequisite::Fuse);
     for (members, kind, generated) in [(3, "ack_before_sync", "MsgAppResp term"), (1, "response_before_sync", "response: OK")] {
-        let run = Run::of(&format!("{RECORDED}\nmembers = {members}\nflags = [\"--unsafe-no-fsync\"]"), "1s", "");
+        let run = Run::of(&format!("{RECORDED}\nmembers = {members}\nflags = [\"--unsafe-no-fsync\"]"), Until::Operations(200), "");
         assert_eq!(run.code, Some(1), "{}", run.text);
         assert!(run.check("durability")["anomalies"].as_array().unwrap().iter().any(|group| group["kind"] == kind), "{}", run.text);
         assert!(run.text.contains(generated) && run.file("report.html").contains(generated), "{}", run.text);
@@ -72,7 +73,7 @@ fn a_voter_is_killed_when_it_grants_its_vote_and_etcd_follows_every_rule() {
         [[fault]]
         at = "1s"
         inject.kill = { target = "leader", restart_after = "100ms" }"#;
-    let run = Run::of(&format!("{RECORDED}\nelection_timeout = \"500ms\"\nheartbeat_interval = \"50ms\""), "6s", faults);
+    let run = Run::of(&format!("{RECORDED}\nelection_timeout = \"500ms\"\nheartbeat_interval = \"50ms\""), AFTER_THE_FAULTS, faults);
     assert_eq!(run.code, Some(0), "{}", run.text);
     for (check, counted) in [("raft", "linearizable_reads"), ("raft", "copies_compared"), ("durability", "votes"), ("durability", "writes")]
     {
@@ -111,7 +112,7 @@ fn a_member_that_waits_for_its_sync_can_lose_power() {
         at = "200ms"
         when = { event.sync = "wal", nth = 3 }
         inject.power_loss = { target = "any", restart_after = "100ms" }"#;
-    let run = Run::of(&format!("{RECORDED}\nmembers = 1"), "4s", faults);
+    let run = Run::of(&format!("{RECORDED}\nmembers = 1"), AFTER_THE_FAULTS, faults);
     assert_eq!(run.code, Some(0), "{}", run.text);
     assert_eq!(run.check("durability")["verdict"], "pass");
     assert!(run.file("faults.jsonl").contains("powered_off"), "{}", run.file("faults.jsonl"));
@@ -119,7 +120,8 @@ fn a_member_that_waits_for_its_sync_can_lose_power() {
 
 #[test]
 fn a_trigger_that_never_fires_makes_the_run_invalid() {
-    let run = Run::of(RECORDED, "1s", "[[fault]]\nat = \"0s\"\nwhen.event.send = \"snapshot\"\ninject.kill = { target = \"any\" }");
+    let end = Until::Elapsed { time: "1s", because: "the fault waits for its event until the time is up" };
+    let run = Run::of(RECORDED, end, "[[fault]]\nat = \"0s\"\nwhen.event.send = \"snapshot\"\ninject.kill = { target = \"any\" }");
     assert_eq!(run.code, Some(4), "{}", run.text);
     assert!(run.text.contains("the event that it waited for did not occur"), "{}", run.text);
 }
@@ -134,7 +136,8 @@ fn a_trigger_that_cannot_work_is_rejected_with_the_reason() {
         (RECORDED, "event.sync = \"wal\", member = \"m4\"", "there is no member m4"),
         (RECORDED, "event.sync = \"wal\", nth = 0", "counted from 1"),
     ] {
-        let run = Run::of(cluster, "1s", &format!("[[fault]]\nat = \"0s\"\nwhen = {{ {when} }}\ninject.kill = {{ target = \"any\" }}"));
+        let fault = format!("[[fault]]\nat = \"0s\"\nwhen = {{ {when} }}\ninject.kill = {{ target = \"any\" }}");
+        let run = Run::of(cluster, AFTER_THE_FAULTS, &fault);
         assert!(run.code == Some(64) && run.text.contains(reason), "{}", run.text);
     }
 }
@@ -144,7 +147,7 @@ fn a_fault_waits_for_a_line_in_the_log_and_hits_the_member_that_wrote_it() {
     let faults = "[[fault]]\nat = \"0s\"\nwhen.event.log = \"became leader\"\ninject.pause = { target = \"any\", for = \"100ms\" }\n\
                   [[fault]]\nat = \"500ms\"\ninject.move_leader = { to = \"m2\" }\n\
                   [[fault]]\nat = \"2s\"\ninject.move_leader = { to = \"m3\" }";
-    let run = Run::of(RECORDED, "5s", faults);
+    let run = Run::of(RECORDED, AFTER_THE_FAULTS, faults);
     let injected = |event: Event| match event {
         Event::Fault(event) if event.fault == 0 => Some(event.stage).filter(|stage| matches!(stage, FaultStage::Injected { .. })),
         _ => None,
@@ -168,7 +171,8 @@ fn a_fault_waits_for_a_line_in_the_log_and_hits_the_member_that_wrote_it() {
 fn snapshots_are_checked_against_the_backend_and_quorums_across_a_replacement() {
     require(Prerequisite::Fuse);
     let faults = "[[fault]]\nat = \"1s\"\ninject.new_disk = { target = \"follower\", rejoin_after = \"100ms\" }";
-    let run = Run::of(&format!("{RECORDED}\nflags = [\"--snapshot-count=10\", \"--snapshot-catchup-entries=5\"]"), "3s", faults);
+    let run =
+        Run::of(&format!("{RECORDED}\nflags = [\"--snapshot-count=10\", \"--snapshot-catchup-entries=5\"]"), AFTER_THE_FAULTS, faults);
     assert_eq!(run.code, Some(0), "{}", run.text);
     assert!(run.check("durability")["evidence"]["snapshots"].as_u64() > Some(0), "{}", run.check("durability"));
     assert_eq!(run.check("raft")["reason"], Value::Null);
@@ -192,7 +196,7 @@ fn a_message_on_a_link_is_delayed_only_if_it_is_held_before_its_delivery() {
             when = {{ event.send = "heartbeat", to = "m3", hold = "{hold}" }}
             inject.pause = {{ target = "m2", for = "100ms" }}"#
         );
-        let run = Run::of(RECORDED, "4s", &faults);
+        let run = Run::of(RECORDED, AFTER_THE_FAULTS, &faults);
         assert_eq!(run.code, Some(0), "{}", run.text);
         let receiver = |step| if let Step::Delivered(message) = step { Some(message.to.name()) } else { None };
         let receivers: Vec<String> = run.steps().into_iter().filter_map(receiver).collect();

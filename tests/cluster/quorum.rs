@@ -14,7 +14,7 @@ use ticketcd_history::MemberIndex;
 use ticketcd_testbed::testbed::{Route, local};
 
 use crate::fixtures::hooked::{HookedCluster, PATIENCE};
-use crate::support::{eventually, local_options, newest_of_line, read_json, unwrapped};
+use crate::support::{Until, eventually, local_options, newest_of_line, read_json, unwrapped};
 
 const PAUSE_FOLLOWER: &str = "fault=[{at='0s',inject.pause={target='follower',for='1s'}}]";
 
@@ -50,7 +50,12 @@ async fn a_fault_that_would_cost_the_quorum_is_refused_unless_its_target_says_so
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_member_that_was_left_out_is_named_under_the_verdict() {
     let cluster = degraded().await;
-    let output = cluster.run(&[PAUSE_FOLLOWER]).arg("--skip-unavailable-faults").run_within(PATIENCE).await;
+    let end = Until::Elapsed {
+        time: "2s",
+        because: "a scenario with a fault cannot have a total, and this fault is skipped, so it cannot end the load",
+    };
+    let run = cluster.run(&[PAUSE_FOLLOWER, "load.operations_min=50"]).until(end);
+    let output = run.arg("--skip-unavailable-faults").run_within(PATIENCE).await;
     output.expect_code(0).expect_unwrapped("The run skipped the pause fault, because it would cost the quorum");
     assert_eq!(cluster.read("hooks.log"), "");
     for file in ["run/run.json", "run/result.json"] {
@@ -75,14 +80,14 @@ async fn no_member_is_blocked_once_a_voter_goes_missing_during_the_run() {
     let cluster = HookedCluster::start(3).await;
     fs::write(cluster.path("hold"), "").unwrap();
     let faults = "fault=[{at='0s',inject.slow_cpu={target='m1',share_percent=50,for='2s'}},{at='2s',inject.pause={target='m2',for='1s'}}]";
-    let settings = [faults, "load.duration='6s'", "load.housekeeping.defragment_every='1s'"];
+    let run = cluster.run(&[faults, "load.housekeeping.defragment_every='1s'"]).until(Until::FaultsAreOver { operations: 50 });
     let silent_peer = TcpListener::bind("127.0.0.1:0").unwrap();
     let add_voter = async {
         eventually("the first member has been paused once", async || cluster.read("hooks.log").contains("CONT")).await;
         cluster.client(1).await.member_add([format!("http://{}", silent_peer.local_addr().unwrap())], None).await.unwrap();
         fs::remove_file(cluster.path("hold")).unwrap();
     };
-    let (output, ()) = tokio::join!(cluster.run(&settings).args(&["--allow", "defragment"]).run_within(PATIENCE), add_voter);
+    let (output, ()) = tokio::join!(run.args(&["--allow", "defragment"]).run_within(PATIENCE), add_voter);
     assert_eq!(cluster.read("hooks.log"), "STOP m1\nCONT m1\n", "{output}");
     output.expect_code(4).expect_unwrapped("was not injected: it would cost the quorum");
     output.expect_unwrapped("was not defragmented: it was skipped, because it would cost the quorum");
@@ -103,7 +108,7 @@ async fn faults_that_meet_take_turns() {
 
     // By the plan the first is over when the second is due, but a hook takes a second to show its effect.
     let faults = "fault=[{at='0s',inject.pause={target='m1',for='200ms'}},{at='200ms',inject.pause={target='m2',for='200ms'}}]";
-    let run = cluster.run(&[faults, "load.duration='60s'", "load.ends_with_faults=true"]).run_within(PATIENCE);
+    let run = cluster.run(&[faults]).until(Until::FaultsAreOver { operations: 50 }).run_within(PATIENCE);
     let watch = async {
         while (0..3).filter(|member| cluster.is_paused(*member)).count() < 2 {
             tokio::time::sleep(Duration::from_millis(10)).await;

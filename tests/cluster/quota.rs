@@ -12,7 +12,7 @@ use tokio::net::TcpSocket;
 
 use crate::certificates::reserved_port;
 use crate::member::Member;
-use crate::support::{Output, Running, Ticketcd, etcd_binary, eventually, read_json, ticketcd};
+use crate::support::{Output, Running, Ticketcd, Until, etcd_binary, eventually, read_json, ticketcd};
 
 const MIB: i64 = 1 << 20;
 const PATIENCE: Duration = Duration::from_secs(180);
@@ -125,7 +125,7 @@ impl Cluster {
     /// Starts a load that would fill any of these databases, and waits until it has written something.
     async fn start_load(&self, settings: &[&str]) -> Running {
         let before = self.revision().await;
-        let run = self.command(&["run", "kv", "--duration", "150s", "--clients", "16", "--out", "run"]);
+        let run = self.command(&["run", "kv", "--clients", "16", "--out", "run"]).until(Until::Stopped);
         let run = run.set(&[LARGE_VALUES, "load.warm_up='0s'"]).set(settings).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         eventually("the load writes", async || self.revision().await > before + 3).await;
         run

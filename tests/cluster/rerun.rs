@@ -9,19 +9,9 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{Output, Ticketcd, etcd, read_json, ticketcd};
+use crate::support::{Output, Ticketcd, Until, etcd, read_json, ticketcd};
 
-const SHORT: [&str; 8] = [
-    "cluster.members=1",
-    "cluster.election_timeout=100ms",
-    "cluster.heartbeat_interval=10ms",
-    "load.duration=1s",
-    // A pause of the machine can use up that second before a script has started and sold anything.
-    "load.operations_min=10",
-    "load.warm_up=0s",
-    "load.buyers=2",
-    "fault=[]",
-];
+const SMALL: [&str; 4] = ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "load.buyers=2"];
 
 /// A home directory with its own cache, which is also the working directory.
 struct Machine(TempDir);
@@ -49,7 +39,14 @@ impl Machine {
 
     /// Makes a short run in the directory `run`.
     fn record(&self, scenario: &str, flags: &[&str]) -> Output {
-        self.command(&["run", scenario, "--out", "run"]).set(&SHORT).set(&["objective=[]"]).args(flags).run()
+        // The buyers of a sale think between their operations, so they are far slower than the clients of `kv`.
+        let operations = if scenario == "kv" { 200 } else { 20 };
+        self.command(&["run", scenario, "--out", "run"])
+            .until(Until::Operations(operations))
+            .set(&SMALL)
+            .set(&["objective=[]"])
+            .args(flags)
+            .run()
     }
 
     fn rerun(&self, flags: &[&str]) -> Output {
@@ -273,8 +270,7 @@ fn credentials_are_not_saved_and_must_be_supplied() {
 #[test]
 fn a_missing_or_crashing_script_is_reported_as_such() {
     let machine = Machine::new();
-    // Only the few queries get a response, so the usual minimum would take seconds.
-    let sell = || machine.record("quickstart", &["--set", "load.strategy.command.run=['sh','buy.sh']", "--set", "load.operations_min=1"]);
+    let sell = || machine.record("quickstart", &["--set", "load.strategy.command.run=['sh','buy.sh']"]);
     sell().expect_code(64).expect_unwrapped("the script buy.sh does not exist");
     machine.script("buy.sh", "exit 3");
     let output = sell();

@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::member::Kept;
-use crate::support::{read_json, start_testbed, ticketcd};
+use crate::support::{Until, read_json, start_testbed, ticketcd};
 
 /// The tenth connection is reset, the twentieth, and so on.
 const RESET_EVERY: usize = 10;
@@ -118,8 +118,8 @@ async fn a_run_through_a_proxy_that_resets_every_tenth_connection_passes() {
     let endpoints = proxies.iter().map(|proxy| proxy.url.as_str()).collect::<Vec<_>>().join(",");
     // Enough connections that some of the load's are reset.
     let command = ticketcd(&["run", "demo-safe", "--seed", "1", "--out", "run", "--set", "load.channels=8", "--endpoints", &endpoints]);
-    // Enough operations that they carry that much on a slow machine, too.
-    let output = command.set(&["load.duration=6s", "load.operations_min=250"]).current_dir(directory.path()).run_async().await;
+    // Enough operations that they carry that much.
+    let output = command.until(Until::Operations(1_500)).current_dir(directory.path()).run_async().await;
     output.expect_code(0);
     assert!(counts.resets.load(Ordering::Relaxed) > 1, "{output}");
     let result = read_json(&directory.path().join("run/result.json"));

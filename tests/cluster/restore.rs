@@ -14,9 +14,9 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::WatchBody;
 
 use crate::support::orders::reconciled_orders;
-use crate::support::{Output, read_json, restoring, ticketcd};
+use crate::support::{Output, Until, read_json, restoring, ticketcd};
 
-/// A small sale that ends a second after its faults, however slow the machine is.
+/// A small sale, to which each test adds its faults.
 const SALE: &str = r#"
 name = "recovery"
 [dataset]
@@ -27,15 +27,14 @@ stock = { min = 5_000, max = 5_000 }
 buyers = 8
 members = "failover"
 warm_up = "0s"
-duration = "5m"
-ends_with_faults = true
 timeout = "5s"
 arrivals.closed = { think = "50ms" }
 "#;
 
 fn run(directory: &Path, faults: &str, arguments: &[&str]) -> Output {
     fs::write(directory.join("recovery.toml"), format!("{SALE}{faults}")).unwrap();
-    ticketcd(&["run", "recovery.toml", "--seed", "1", "--out", "run"]).args(arguments).current_dir(directory).run()
+    let command = ticketcd(&["run", "recovery.toml", "--seed", "1", "--out", "run"]).until(Until::FaultsAreOver { operations: 50 });
+    command.args(arguments).current_dir(directory).run()
 }
 
 /// What the history shows of a recovery, without the event that announces it.

@@ -10,12 +10,13 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_report::RunResult;
 use ticketcd_report::failure_causes::FailureCause;
 
-use crate::support::ticketcd;
+use crate::support::{Until, ticketcd};
 
 /// Runs a passing load of puts that ends with its last fault, so that it lasts as long as this machine needs.
 fn run(out: &Path, settings: &[&str]) -> (RunResult, String) {
-    let common = ["load.buyers=4", "load.warm_up=0s", "load.ends_with_faults=true", "load.duration=120s", "load.timeout=20s"];
-    let output = ticketcd(&["run", "kv", "--seed", "1", "--out"]).arg(out).set(&common).set(settings).run();
+    let common = ["load.buyers=4", "load.warm_up=0s", "load.timeout=20s"];
+    let command = ticketcd(&["run", "kv", "--seed", "1", "--out"]).arg(out).until(Until::FaultsAreOver { operations: 20 });
+    let output = command.set(&common).set(settings).run();
     output.expect_code(0);
     (serde_json::from_slice(&std::fs::read(RunDir::new(out).result()).unwrap()).unwrap(), output.unwrapped())
 }

@@ -11,11 +11,11 @@ use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_report::{RunResult, RunVerdict};
 
-use crate::support::{Prerequisite, require, ticketcd, unwrapped};
+use crate::support::{Prerequisite, Ticketcd, Until, require, ticketcd, unwrapped};
 
-/// Runs the scenario into a directory. Returns its result and its summary.
-fn rush(out: &Path, arguments: &[&str]) -> (RunResult, String) {
-    let output = ticketcd(&["run", "rush", "--seed", "1", "--out"]).arg(out).args(arguments).env_remove("COLUMNS").run();
+/// Runs the scenario into a directory, after `adjust` has added to the command. Returns its result and its summary.
+fn rush(out: &Path, adjust: impl FnOnce(Ticketcd) -> Ticketcd) -> (RunResult, String) {
+    let output = adjust(ticketcd(&["run", "rush", "--seed", "1", "--out"]).arg(out)).env_remove("COLUMNS").run();
     let result = fs::read(RunDir::new(out).result()).unwrap_or_else(|error| panic!("{error}: {output}"));
     (serde_json::from_slice(&result).unwrap(), output.stdout)
 }
@@ -43,7 +43,7 @@ fn transactions_at_faults(run: &Path) -> Vec<u64> {
 fn thousands_of_transactions_meet_every_fault_and_the_summary_fits_one_screen() {
     require(Prerequisite::Fuse);
     let out = tempfile::tempdir().unwrap();
-    let (result, summary) = rush(out.path(), &[]);
+    let (result, summary) = rush(out.path(), |command| command);
     assert_eq!(result.verdict, RunVerdict::Pass, "{summary}");
 
     let counted = transactions_at_faults(out.path());
@@ -59,13 +59,13 @@ fn thousands_of_transactions_meet_every_fault_and_the_summary_fits_one_screen() 
     }
 }
 
-/// A few seconds of a smaller shop, without faults.
-const SHORT: [&str; 6] = ["--set", "fault=[]", "--set", "load.duration=2s", "--set", "dataset.events=200"];
+const SMALLER_SHOP: &str = "dataset.events=200";
 
 #[test]
 fn an_unsafe_shop_oversells_and_the_summary_begins_with_the_evidence() {
     let out = tempfile::tempdir().unwrap();
-    let (result, summary) = rush(out.path(), &[&SHORT[..], &["--strategy", "naive"]].concat());
+    let (result, summary) =
+        rush(out.path(), |command| command.until(Until::Operations(8_000)).set(&[SMALLER_SHOP]).args(&["--strategy", "naive"]));
     assert!(result.first_violation(Some("oversell")).is_some(), "{summary}");
     let summary = unwrapped(&summary);
     assert!(summary.find("stock in etcd").unwrap() < summary.find(" Tickets ").unwrap(), "{summary}");
@@ -76,7 +76,7 @@ fn a_run_with_less_in_flight_than_its_scenario_demands_is_invalid() {
     let out = tempfile::tempdir().unwrap();
     // One transaction carries the orders of many buyers.
     let batched = ["--strategy", "batched", "--set", "load.buyers=1000", "--set", "load.in_flight_min=1000"];
-    let (result, summary) = rush(out.path(), &[&SHORT[..], &batched].concat());
+    let (result, summary) = rush(out.path(), |command| command.until(Until::Operations(2_000)).set(&[SMALLER_SHOP]).args(&batched));
     assert_eq!((result.verdict, result.exit_code), (RunVerdict::Invalid, 4), "{summary}");
     assert!(result.reasons[0].contains("but load.in_flight_min demands 1,000"), "{summary}");
 }

@@ -14,10 +14,14 @@ use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_model::records::{Ticket, parse};
 
 use crate::support::orders::reconciled_orders;
-use crate::support::{Output, Prerequisite, Ticketcd, find_check, read_json, require, ticketcd};
+use crate::support::{Output, Prerequisite, Ticketcd, Until, find_check, read_json, require, ticketcd};
+
+fn command(arguments: &str, out: &Path) -> Ticketcd {
+    ticketcd(&["run", "--seed", "1", "--out"]).arg(out).args(&arguments.split_whitespace().collect::<Vec<_>>())
+}
 
 fn run(arguments: &str, out: &Path) -> Output {
-    ticketcd(&["run", "--seed", "1", "--out"]).arg(out).args(&arguments.split_whitespace().collect::<Vec<_>>()).run()
+    command(arguments, out).run()
 }
 
 fn events(run: &Path) -> impl Iterator<Item = Event> {
@@ -256,7 +260,7 @@ fn a_naive_concert_oversells() {
 #[test]
 fn a_sale_with_ample_stock_does_not_claim_the_last_ticket() {
     let out = tempfile::tempdir().unwrap();
-    let output = run("quickstart --members 1 --stock 100000 --buyers 20 --duration 2s --no-faults", out.path());
+    let output = command("quickstart --members 1 --stock 100000 --buyers 20", out.path()).until(Until::Operations(300)).run();
     output.expect_code(0).expect_unwrapped("the last ticket was never at stake");
 }
 
@@ -267,18 +271,18 @@ fn a_sale_that_is_over_before_its_only_fault_is_unknown() {
         name = "late"
         cluster.members = 1
         dataset = { events = 1, ticket_types = 1, stock = 20 }
-        load = { buyers = 10, warm_up = "0s", duration = "6s", arrivals.closed.think = "20ms" }
+        load = { buyers = 10, warm_up = "0s", arrivals.closed.think = "20ms" }
         fault = [{ at = "4s", inject.kill = { target = "leader", restart_after = "100ms" } }]"#;
     std::fs::write(directory.path().join("late.toml"), scenario).unwrap();
-    ticketcd(&["run", "late.toml", "--out", "run"]).current_dir(directory.path()).run().expect_code(2);
+    let late = ticketcd(&["run", "late.toml", "--out", "run"]).until(Until::FaultsAreOver { operations: 50 });
+    late.current_dir(directory.path()).run().expect_code(2);
     assert!(matches!(at_faults(&directory.path().join("run")).0[..], [(_, 0)]));
 }
 
 #[test]
 fn a_sale_in_which_most_orders_lose_their_race_says_so() {
     let out = tempfile::tempdir().unwrap();
-    // The orders must end in conflicts, however busy the machine is, and not in timeouts.
-    let output = run("concert --members 1 --buyers 200 --duration 3s --no-faults --strategy optimistic --set load.timeout=30s", out.path());
+    let output = command("concert --members 1 --buyers 200 --strategy optimistic", out.path()).until(Until::Operations(600)).run();
     output.expect_unwrapped("Bottleneck conflicts: ").expect_unwrapped(" gave up");
 }
 
@@ -317,13 +321,10 @@ fn a_sale_that_stalls_ends_long_before_its_time_is_up_and_does_not_pass() {
         fault = [{ when.event.sold = "50%", inject.kill.target = "leader" }]
         [load]
         buyers = 2
-        warm_up = "0s"
-        duration = "10m"
-        ends_sold_out = true
         arrivals.closed.think = "20ms"
         strategy.command = { run = ["sh", "-c", "while read order; do echo '{\"conflict\":true}'; done"], timeout = "2s" }"#;
     std::fs::write(directory.path().join("stuck.toml"), scenario).unwrap();
-    let output = ticketcd(&["run", "stuck.toml", "--out", "run"]).current_dir(directory.path()).run();
+    let output = ticketcd(&["run", "stuck.toml", "--out", "run"]).until(Until::SoldOut).current_dir(directory.path()).run();
     output.expect_code(2).expect_unwrapped("The sale did not sell out: it stopped making progress").expect_stdout("stopped early");
     assert!(!output.stdout.contains("longer load.duration"), "{output}");
 }

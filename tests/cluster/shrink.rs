@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::ticketcd;
+use crate::support::{Until, ticketcd};
 
 /// Buyers who read, check and write back, with a fault and a mix that the violation does not need.
 const SCENARIO: &str = r#"
@@ -18,7 +18,7 @@ stock = { min = 100, max = 100 }
 [load]
 buyers = 40
 warm_up = "0s"
-duration = "2s"
+operations_min = 200
 strategy = "naive"
 mix = { purchase = 90, search = 10 }
 [[fault]]
@@ -31,7 +31,8 @@ fn what_an_oversold_event_does_not_need_is_left_out() {
     let directory = tempfile::tempdir().unwrap();
     let run = directory.path().join("run");
     fs::write(directory.path().join("crowded.toml"), SCENARIO).unwrap();
-    ticketcd(&["run", "crowded.toml", "--seed", "1", "--out", "run"]).current_dir(&directory).run().expect_code(1);
+    let end = Until::Elapsed { time: "2s", because: "the load has to end both with its fault and after `shrink` has removed it" };
+    ticketcd(&["run", "crowded.toml", "--seed", "1", "--out", "run"]).until(end).current_dir(&directory).run().expect_code(1);
     ticketcd(&["shrink", "run", "--for", "60s", "--jobs", "5"])
         .current_dir(&directory)
         .run()

@@ -9,7 +9,7 @@ use etcd_client::{AlarmAction, AlarmOptions, AlarmType, PutOptions, UserAddOptio
 use ticketcd_testbed::snapshot::{Destination, Snapshot};
 
 use crate::crash_points::LIGHT_LOAD;
-use crate::support::{Prerequisite, etcd, find_check, newest_of_line, read_json, require, restoring, ticketcd};
+use crate::support::{Prerequisite, Until, etcd, find_check, newest_of_line, read_json, require, restoring, ticketcd};
 use origin::{ENOUGH_OPERATIONS, Origin, Outcome, contents, gzip, zip};
 
 /// Requires the tool that restores a snapshot for the default etcd.
@@ -39,8 +39,9 @@ async fn crash_points_write_only_below_the_prefix_of_the_run() {
     origin.stop().await;
     let crash = |operation| format!("{{at='0s',inject.crash_points={{during='{operation}',time_limit='1ms'}}");
     let faults = format!("fault=[{}}},{},after_previous=true}}]", crash("defragment"), crash("compact"));
-    let settings = ["cluster.members=3", "load.ends_with_faults=true", &faults];
-    let run = Outcome::of_run(&etcd(), &snapshot, &[&LIGHT_LOAD[..], &settings].concat());
+    let settings = ["cluster.members=3", &faults];
+    let end = Until::FaultsAreOver { operations: 50 };
+    let run = Outcome::of_run_until(end, &etcd(), &snapshot, &[&LIGHT_LOAD[..], &settings].concat());
     assert_eq!(run.passed()["keys"], 20);
     assert_eq!(run.result["coverage"]["crash_points"].as_object().unwrap().len(), 2);
 }
@@ -56,11 +57,10 @@ async fn a_small_snapshot_is_saved_for_a_rerun_unless_it_contains_a_private_key(
     origin.put_keys(1, b"-----BEGIN PRIVATE KEY-----").await;
     fs::rename(origin.save().await, at("secret.db")).unwrap();
     origin.stop().await;
-    let settings =
-        ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "load.duration=1s", "load.warm_up=0s"];
+    let settings = ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms"];
     for name in ["small", "secret"] {
         let run = ticketcd(&["run", "kv", "--clients", "2", "--out", name]).set(&settings).set(&[&format!("cluster.snapshot='{name}.db'")]);
-        let printed = run.set(&[ENOUGH_OPERATIONS]).current_dir(&directory).run().expect_code(0).unwrapped();
+        let printed = run.until(ENOUGH_OPERATIONS).current_dir(&directory).run().expect_code(0).unwrapped();
         assert_eq!(printed.contains("the snapshot is saved with the run"), name == "small", "{printed}");
         fs::remove_file(at(&format!("{name}.db"))).unwrap();
     }
@@ -84,9 +84,9 @@ async fn a_large_snapshot_is_not_saved_and_a_rerun_recognises_it_by_its_hash() {
     let database = origin.stop().await.join("member/snap/db");
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
-    let settings =
-        ["cluster.members=1", "load.duration=1s", ENOUGH_OPERATIONS, "load.warm_up=0s", &format!("cluster.snapshot={snapshot:?}")];
-    ticketcd(&["run", "kv", "--clients", "2", "--out", "run"]).set(&settings).current_dir(&directory).run().expect_code(0);
+    let settings = ["cluster.members=1", &format!("cluster.snapshot={snapshot:?}")];
+    let run = ticketcd(&["run", "kv", "--clients", "2", "--out", "run"]).until(ENOUGH_OPERATIONS).set(&settings);
+    run.current_dir(&directory).run().expect_code(0);
     assert!(!at("run/inputs").exists() && read_json(&at("run/inputs.json"))["files"][0]["sha256"].is_string());
 
     let rerun = || ticketcd(&["rerun", "run"]).current_dir(&directory).run();
@@ -203,8 +203,8 @@ async fn alarms_are_disarmed_in_the_copy_and_named() {
     let before = contents(&snapshot);
     let run = Outcome::of_run(&etcd(), &snapshot, &[]);
     assert_eq!(run.passed()["keys"], 3);
-    run.assert_notes("alarm NOSPACE");
-    run.assert_notes("alarm CORRUPT");
+    run.assert_notes("NOSPACE alarm");
+    run.assert_notes("CORRUPT alarm");
     assert!(contents(&snapshot) == before, "the user's file is unchanged");
 }
 

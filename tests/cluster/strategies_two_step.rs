@@ -5,7 +5,7 @@ use tokio::task::JoinSet;
 
 use crate::fixtures::shop::{ShopFixture, is_sold, memory, order};
 use crate::member::Kept;
-use crate::support::{find_check, ticketcd};
+use crate::support::{Until, find_check, ticketcd};
 
 #[tokio::test]
 async fn a_crowd_buys_a_ticket_out_exactly_and_each_purchase_has_two_revisions() {
@@ -42,7 +42,8 @@ async fn a_crowd_buys_a_ticket_out_exactly_and_each_purchase_has_two_revisions()
 fn in_a_run_tickets_vanish_between_the_two_transactions_and_nothing_is_oversold() {
     let directory = tempfile::tempdir().unwrap();
     let result = ticketcd(&["run", "contention", "--strategy", "two-step", "--out", "run", "--json"])
-        .set(&["load.buyers=20", "load.duration=3s"])
+        .until(Until::Operations(500))
+        .set(&["load.buyers=20"])
         .current_dir(directory.path())
         .run()
         .json();

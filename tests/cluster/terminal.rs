@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use nix::pty::{Winsize, openpty};
 
-use crate::support::{Output, Ticketcd, read_json, ticketcd};
+use crate::support::{Output, Ticketcd, Until, read_json, ticketcd};
 
 /// The program in a directory, without the environment of whoever runs the tests.
 fn isolated(directory: &Path, arguments: &[&str]) -> Ticketcd {
@@ -146,9 +146,11 @@ fn a_closed_pipe_ends_the_output_and_not_the_command() {
 #[test]
 fn the_log_of_a_run_that_nobody_reads_ends_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("short.toml"), "name = \"short\"\nload.buyers = 5\nload.duration = \"2s\"\nload.warm_up = \"0s\"\n")
-        .unwrap();
-    let command = ticketcd(&["run", "short.toml", "--out", "run"]).env("RUST_LOG", "info").current_dir(directory.path());
+    fs::write(directory.path().join("short.toml"), "name = \"short\"\nload.buyers = 5\n").unwrap();
+    let command = ticketcd(&["run", "short.toml", "--out", "run"])
+        .until(Until::Operations(200))
+        .env("RUST_LOG", "info")
+        .current_dir(directory.path());
     // The first line is read, as by `2>&1 | head -1`.
     let (reader, writer) = io::pipe().unwrap();
     let mut child = command.stdout(writer.try_clone().unwrap()).stderr(writer).spawn();

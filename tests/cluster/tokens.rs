@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 
 use crate::certificates::{fixture, reserved_port};
 use crate::member::{Kept, Member};
-use crate::support::{etcd_binary, eventually, newest_of_line, ticketcd};
+use crate::support::{Until, etcd_binary, eventually, newest_of_line, ticketcd};
 
 const PASSWORD: &str = "password";
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -292,7 +292,6 @@ stock = { min = 4000, max = 5000 }
 [load]
 buyers = 6
 warm_up = "0s"
-duration = "8s"
 timeout = "20s"
 strategy.fenced-lock = { ttl = "20s", wait = "5s" }
 mix = { purchase = 70, board = 30 }
@@ -301,7 +300,9 @@ mix = { purchase = 70, board = 30 }
 /// Runs that scenario. Nothing may fail.
 async fn run(etcd: &Etcd) {
     fs::write(etcd.directory.path().join("tokens.toml"), LOCKS_AND_WATCHES).unwrap();
+    let end = Until::Elapsed { time: "8s", because: "the load must outlast several tokens, which become invalid by the clock" };
     let mut command = ticketcd(&["run", "tokens.toml", "--json", "--user", "root", "--endpoints", &etcd.endpoint.to_string()])
+        .until(end)
         .env("ETCDCTL_PASSWORD", PASSWORD)
         .current_dir(etcd.directory.path())
         .into_tokio();

@@ -4,15 +4,14 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::{read_json, ticketcd};
+use crate::support::{Until, read_json, ticketcd};
 
 #[test]
 fn each_variant_runs_with_its_own_settings_and_compare_accepts_them() {
     let directory = tempfile::tempdir().unwrap();
-    let scenario = "name = \"mine\"\n[cluster]\nmembers = 1\nflags = [\"--snapshot-count=7\"]\n\
-                    [load]\nworkload.kv = {}\nwarm_up = \"0s\"\nduration = \"2s\"\ntimeout = \"30s\"\n";
+    let scenario = "name = \"mine\"\n[cluster]\nmembers = 1\nflags = [\"--snapshot-count=7\"]\n[load]\nworkload.kv = {}\n";
     fs::write(directory.path().join("mine.toml"), scenario).unwrap();
-    let run = |arguments: &[&str]| ticketcd(arguments).current_dir(directory.path()).run();
+    let run = |arguments: &[&str]| ticketcd(arguments).until(Until::Operations(500)).current_dir(directory.path()).run();
     let vary = ["run", "mine.toml", "--vary", "--snapshot-count=1234,56789", "--with", "clients=1,2", "--out", "out"];
     run(&[&vary[..], &["--dry-run"]].concat()).expect_code(0).expect_stdout("snapshot-count-56789").expect_stdout("Total time  about ");
     run(&vary).expect_code(0).expect_unwrapped("--snapshot-count clients verdict").expect_stderr("load.buyers=2 · about ");
@@ -28,7 +27,8 @@ fn each_variant_runs_with_its_own_settings_and_compare_accepts_them() {
     assert!(fs::read_to_string(out.join("summary.md")).unwrap().contains("| --snapshot-count | clients | verdict |"));
 
     // A busy machine disturbs the runs, and only --force gets past that. An unintended difference would still show as a warning.
-    let compared = run(&["compare", "--force", "out/snapshot-count-1234", "--", "out/snapshot-count-56789"]);
+    let compare = ticketcd(&["compare", "--force", "out/snapshot-count-1234", "--", "out/snapshot-count-56789"]);
+    let compared = compare.current_dir(directory.path()).run();
     compared.expect_code(0).expect_unwrapped("varied: --snapshot-count: 1234 → 56789 varied: load.buyers: 1 → 2");
     assert!(!compared.unwrapped().contains("the sides differ"), "{}", compared.text());
 }

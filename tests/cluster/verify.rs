@@ -17,11 +17,15 @@ use ticketcd_report::verification::Verification;
 use ticketcd_testbed::testbed::Route;
 
 use crate::fault::PATIENCE;
-use crate::support::{Output, Prerequisite, etcd_binary, read_json, require, start_testbed, ticketcd};
+use crate::support::{Output, Prerequisite, Ticketcd, Until, etcd_binary, read_json, require, start_testbed, ticketcd};
 
-/// Runs a command in a directory, with `step.md` as the step summary of a CI job.
+/// A command in a directory, with `step.md` as the step summary of a CI job.
+fn in_ci(directory: &Path, arguments: &[&str]) -> Ticketcd {
+    ticketcd(arguments).current_dir(directory).env("GITHUB_STEP_SUMMARY", "step.md")
+}
+
 fn run_in_ci(directory: &Path, arguments: &[&str]) -> Output {
-    ticketcd(arguments).current_dir(directory).env("GITHUB_STEP_SUMMARY", "step.md").run()
+    in_ci(directory, arguments).run()
 }
 
 fn matrix(directory: &Path) -> Value {
@@ -94,15 +98,12 @@ async fn an_existing_cluster_gets_no_fault_and_keeps_no_key() {
 fn a_release_with_published_bypasses_fails_the_authorization_check_and_they_are_named() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
-    let settings = [
-        "fault=[]",
-        "load.duration=4s",
-        "load.operations_min=0",
-        "load.workload.auth.raises_alarms=false",
-        r#"cluster.flags=["--bcrypt-cost=4"]"#,
-    ];
-    let settings = settings.map(|setting| ["--set", setting]).concat();
-    run_in_ci(at, &[&["run", "verify-auth", "--etcd", "3.5.1", "--out", "out"][..], &settings].concat()).expect_code(1);
+    let settings = ["load.workload.auth.raises_alarms=false", r#"cluster.flags=["--bcrypt-cost=4"]"#];
+    in_ci(at, &["run", "verify-auth", "--etcd", "3.5.1", "--out", "out"])
+        .until(Until::Operations(1_500))
+        .set(&settings)
+        .run()
+        .expect_code(1);
     let result = fs::read_to_string(at.join("out/result.json")).unwrap();
     for part in ["nested_txn_unchecked", "CVE-2026-33343", "rpc_unchecked"] {
         assert!(result.contains(part), "{part} is not in the result");
@@ -151,11 +152,8 @@ fn a_violation_survives_the_error_of_a_later_run() {
         format!("#!/bin/sh\n[ -d {0}/naive ] && mkdir -p {0}/optimistic/taken\nexec {1} \"$@\"\n", out.display(), etcd_binary().display());
     fs::write(at.join("etcd"), script).unwrap();
     fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
-    let settings = ["cluster.members=1", "load.duration=2s", "load.warm_up=0s", "fault=[]"].map(|setting| ["--set", setting]).concat();
-    let output = run_in_ci(
-        at,
-        &[&["run", "hot-ticket", "--strategy", "naive,optimistic", "--etcd", "./etcd", "--out", "out"][..], &settings].concat(),
-    );
+    let command = in_ci(at, &["run", "hot-ticket", "--strategy", "naive,optimistic", "--etcd", "./etcd", "--out", "out"]);
+    let output = command.until(Until::Operations(1_000)).set(&["cluster.members=1"]).run();
     let (table, errors) = (&output.stdout, &output.stderr);
     output.expect_code(1);
     assert!(table.contains("violation") && table.contains("not run: optimistic") && errors.contains("still counts"), "{table}{errors}");
@@ -169,10 +167,9 @@ fn a_run_without_a_verdict_gets_a_second_try_even_with_one_job() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     // Its clients think too long for all of them to be busy at once, which makes the run invalid.
-    let load = ["load.duration=1s", "load.warm_up=0s", "load.buyers=500", "load.in_flight_min=500", "load.arrivals={closed={think='5s'}}"];
-    let settings: Vec<&str> =
-        load.into_iter().chain(["cluster.members=1", "time_scale=1"]).flat_map(|setting| ["--set", setting]).collect();
-    let output = run_in_ci(at, &[&["run", "kv", "--json", "--out", "first/kv"][..], &settings].concat());
+    let load = ["load.buyers=500", "load.in_flight_min=500", "load.arrivals={closed={think='5s'}}"];
+    let command = in_ci(at, &["run", "kv", "--json", "--out", "first/kv"]).until(Until::Operations(50));
+    let output = command.set(&load).set(&["cluster.members=1", "time_scale=1"]).run();
     output.expect_code(4);
     let mut suite =
         MatrixResult { verification: Some(Verification::default()), ..MatrixResult::new("verify".to_owned(), 1, 1, Vec::new()) };
@@ -192,8 +189,14 @@ fn a_stretched_run_records_its_factor_and_is_repeated_with_it() {
     let script = format!("#!/bin/sh\necho \"flags: $*\" >&2\nexec {} \"$@\"\n", etcd_binary().display());
     fs::write(at.join("etcd"), script).unwrap();
     fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
-    let scenario = "name = 'mine'\ntime_scale = 'auto'\ncluster = { members = 1, election_timeout = '200ms', heartbeat_interval = '20ms' }\n\
-                    load = { buyers = 2, workload.kv = {}, warm_up = '0s', duration = '2s', arrivals.closed = { think = '5ms' } }";
+    let end = Until::Elapsed { time: "2s", because: "the test measures the intervals between the samples of the members' metrics" };
+    // It goes into the file, because a time on the command line would switch off the scenario's `time_scale`.
+    let setting = end.settings().concat();
+    let time = setting.strip_prefix("load.duration=").unwrap();
+    let scenario = format!(
+        "name = 'mine'\ntime_scale = 'auto'\ncluster = {{ members = 1, election_timeout = '200ms', heartbeat_interval = '20ms' }}\n\
+         load = {{ buyers = 2, workload.kv = {{}}, warm_up = '0s', duration = '{time}', arrivals.closed = {{ think = '5ms' }} }}"
+    );
     fs::write(at.join("mine.toml"), scenario).unwrap();
     for (arguments, out, time_scale) in
         [(&["run", "mine.toml", "--etcd", "./etcd"][..], "first", "1.5"), (&["rerun", "first"], "again", "1")]
@@ -219,10 +222,8 @@ fn members_get_the_assertions_of_etcd_only_where_a_scenario_asks_for_them() {
     fs::write(at.join("etcd"), script).unwrap();
     fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
     for (is_on, logged) in [("true", "assertions: [all]"), ("false", "assertions: []")] {
-        let settings = ["cluster.members=1", "load.duration=1s", "load.warm_up=0s", &format!("cluster.assertions={is_on}")];
-        let mut arguments = vec!["run", "kv", "--etcd", "./etcd", "--out", is_on];
-        arguments.extend(settings.iter().flat_map(|setting| ["--set", *setting]));
-        let output = run_in_ci(at, &arguments);
+        let settings = ["cluster.members=1", &format!("cluster.assertions={is_on}")];
+        let output = in_ci(at, &["run", "kv", "--etcd", "./etcd", "--out", is_on]).until(Until::Operations(200)).set(&settings).run();
         let log = fs::read_to_string(at.join(is_on).join("members/m1.log")).unwrap_or_else(|_| panic!("{output}"));
         assert!(log.contains(logged), "{logged} is not in the log");
     }

@@ -8,7 +8,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{Output, find_check, read_json, ticketcd};
+use crate::support::{Output, Until, find_check, read_json, ticketcd};
 
 const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/web_shop.toml");
 const SHOP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/web_shop.py");
@@ -25,6 +25,13 @@ impl WebShopRun {
         let directory = tempfile::tempdir().unwrap();
         let exec = ticketcd(&["exec", scenario, "--seed", "1", "--out", "run"]).set(settings).arg("--").args(command);
         Self { output: exec.env("SHOP_SECRET", SECRET).current_dir(directory.path()).run(), directory }
+    }
+
+    /// Runs `SCENARIO` with another end of the load, which overrides the settings.
+    fn run_until(end: Until<'_>, settings: &[&str], command: &[&str]) -> Self {
+        let end = end.settings();
+        let end: Vec<&str> = end.iter().map(String::as_str).collect();
+        Self::run(SCENARIO, &[settings, &end].concat(), command)
     }
 
     fn at(quirk: &str, settings: &[&str]) -> Self {
@@ -131,12 +138,13 @@ fn a_limit_for_each_user_is_checked() {
 fn a_stock_page_that_lost_its_watch_is_not_blamed_on_the_purchase() {
     let settings = [
         "dataset.stock=100000",
-        "load={ buyers = 2, warm_up = '0s', duration = '3s', timeout = '30s', arrivals.closed.think = '20ms' }",
+        "load={ buyers = 2, warm_up = '0s', timeout = '30s', arrivals.closed.think = '20ms' }",
         "shop.orders.complete=true",
     ];
-    let run = |faults| WebShopRun::run(SCENARIO, &[&settings[..], &[faults]].concat(), &["python3", SHOP, "caches", "100000"]);
-    run("fault=[]").output.expect_code(0);
-    let stale = run("fault=[{ at = '1s', inject.break_watches = { target = 'all', for = '200ms' } }]");
+    let run = |end, faults| WebShopRun::run_until(end, &[&settings[..], &[faults]].concat(), &["python3", SHOP, "caches", "100000"]);
+    run(Until::Operations(200), "fault=[]").output.expect_code(0);
+    let broken_watches = "fault=[{ at = '1s', inject.break_watches = { target = 'all', for = '200ms' } }]";
+    let stale = run(Until::FaultsAreOver { operations: 200 }, broken_watches);
     stale.expect_anomaly("conservation", "surplus_tickets");
     assert!(!stale.output.expect_unwrapped("after its watch broke").unwrapped().contains("Revenue is off"), "{}", stale.output);
 }
@@ -227,11 +235,12 @@ mod alone {
     fn three_thousand_orders_are_at_the_shop_when_a_fault_begins() {
         let settings = [
             "dataset.stock=1000000",
-            "load={ buyers = 3000, warm_up = '0s', duration = '10s', timeout = '30s' }",
+            "load={ buyers = 3000, warm_up = '0s', timeout = '30s' }",
             "fault=[{ at = '6s', inject.kill = { target = 'leader', restart_after = '1s' } }]",
             "shop.orders.request.route=GET /orders?from={offset}&limit=5000",
         ];
-        let sale = WebShopRun::run(SCENARIO, &settings, &["python3", SHOP, "waits-for-fault", "1000000"]);
+        let end = Until::FaultsAreOver { operations: 3_000 };
+        let sale = WebShopRun::run_until(end, &settings, &["python3", SHOP, "waits-for-fault", "1000000"]);
         sale.output.expect_code(0);
         assert_eq!(sale.json("seen.json")["at_fault"], 3_000);
         assert_eq!(sale.json("run/result.json")["faults"][0]["in_flight"]["orders"], 3_000);

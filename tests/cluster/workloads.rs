@@ -14,14 +14,13 @@ use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::check_run;
 use ticketcd_judge::core::verdict::Verdict;
 
-use crate::support::{read_json, ticketcd};
+use crate::support::{Until, read_json, ticketcd};
 
 /// Runs a scenario on one member, in `DIRECTORY/run`, and expects it to pass.
-fn run(directory: &Path, load: &str) -> Value {
-    let scenario =
-        format!("name = \"mine\"\n[cluster]\nmembers = 1\n[load]\nwarm_up = \"0s\"\nduration = \"3s\"\ntimeout = \"10s\"\n{load}");
+fn run(directory: &Path, end: Until<'_>, load: &str) -> Value {
+    let scenario = format!("name = \"mine\"\n[cluster]\nmembers = 1\n[load]\n{load}");
     fs::write(directory.join("mine.toml"), scenario).unwrap();
-    ticketcd(&["run", "mine.toml", "--seed", "1", "--out", "run"]).current_dir(directory).run().expect_code(0);
+    ticketcd(&["run", "mine.toml", "--seed", "1", "--out", "run"]).until(end).current_dir(directory).run().expect_code(0);
     read_json(&directory.join("run/result.json"))
 }
 
@@ -62,7 +61,7 @@ const SHOP_CHECKS: [&str; 8] = ["oversell", "conservation", "revenue", "ledger",
 fn with_a_hold_time_no_client_gives_up_and_no_lock_changes_hands_sooner() {
     let directory = tempfile::tempdir().unwrap();
     let workload = r#"workload.coordination = { lock = 1, election = 0, names = 1, lease_ttl = "30s", hold = "200ms" }"#;
-    run(directory.path(), &format!("buyers = 2\n{workload}\n"));
+    run(directory.path(), Until::Operations(10), &format!("buyers = 2\n{workload}\n"));
     let events = HistoryReader::open(&RunDir::new(directory.path().join("run")).history()).unwrap().map(Result::unwrap);
     let sent: Vec<_> = events.filter_map(|event| if let Event::Invoke(invoke) = event { Some(invoke) } else { None }).collect();
     let mut unlocks: Vec<u64> = sent.iter().filter(|call| matches!(call.request, Request::Unlock { .. })).map(|call| call.sent).collect();
@@ -76,7 +75,7 @@ fn plain_keys_are_written_and_read_as_asked_for_and_judged_without_a_shop() {
     let directory = tempfile::tempdir().unwrap();
     let workload =
         "workload.kv = { put = 2, range = 1, txn = 1, key_size = 6, val_size = 100, key_space_size = 50, txn_ops = 3, limit = 5 }";
-    let result = run(directory.path(), &format!("buyers = 8\n{workload}\n"));
+    let result = run(directory.path(), Until::Operations(1_500), &format!("buyers = 8\n{workload}\n"));
     let passed = passed(&result);
     assert!(["real_time", "authorship", "reads", "replicas"].iter().all(|name| passed.contains(name)), "{passed:?}");
     assert!(SHOP_CHECKS.iter().all(|name| !passed.contains(name)), "{passed:?}");
@@ -136,7 +135,8 @@ fn evidence(result: &Value, check: &str, name: &str) -> u64 {
 fn every_watcher_is_open_before_the_load_and_times_every_write_while_lists_read_every_key() {
     let directory = tempfile::tempdir().unwrap();
     let workload = "workload.kv = { put = 3, list = 1, key_space_size = 25, page_size = 10, watchers = 7 }";
-    let result = run(directory.path(), &format!("buyers = 3\ndrivers = 2\narrivals.closed = {{ think = \"50ms\" }}\n{workload}\n"));
+    let load = format!("buyers = 3\ndrivers = 2\narrivals.closed = {{ think = \"50ms\" }}\n{workload}\n");
+    let result = run(directory.path(), Until::Operations(120), &load);
     assert!(passed(&result).contains(&"watch"));
     assert_eq!((result["watchers"]["count"].as_u64(), result["watchers"]["undelivered"].as_u64()), (Some(7), Some(0)));
     let line = result["latency"].as_array().unwrap().iter().find(|line| line["operation"] == "delivery").unwrap();
@@ -155,7 +155,8 @@ fn leases_of_puts_expire_and_the_initial_leases_are_revoked_before_the_audit() {
     let directory = tempfile::tempdir().unwrap();
     let workload = "workload.kv = { put = 1, keep_alive = 1, put_ttl = \"2s\", leases = 5, lease_ttl = \"45s\" }";
     let objective = "[[objective]]\nmetric = \"lease.lateness.max\"\nbelow = \"60s\"";
-    let result = run(directory.path(), &format!("buyers = 8\narrivals.closed = {{ think = \"200ms\" }}\n{workload}\n{objective}\n"));
+    let load = format!("buyers = 8\narrivals.closed = {{ think = \"200ms\" }}\n{workload}\n{objective}\n");
+    let result = run(directory.path(), Until::Operations(100), &load);
     let lateness = result["objectives"][0]["measured"].as_f64().unwrap();
     assert_eq!(Some(lateness), result["lease_expiry"]["expired"]["max_ms"].as_f64());
     assert!(passed(&result).contains(&"leases"));
@@ -169,7 +170,7 @@ fn leases_of_puts_expire_and_the_initial_leases_are_revoked_before_the_audit() {
 fn the_storage_of_an_api_server_guards_its_writes_and_shares_leases() {
     let directory = tempfile::tempdir().unwrap();
     let workload = "workload.kubernetes = { objects = 40, object_size = 200, page_size = 7, watch = 10, list = 10 }";
-    let result = run(directory.path(), &format!("buyers = 8\n{workload}\n"));
+    let result = run(directory.path(), Until::Operations(1_500), &format!("buyers = 8\n{workload}\n"));
     let passed = passed(&result);
     let expected = ["real_time", "authorship", "branch", "reads", "watch", "leases", "replicas"];
     assert!(expected.iter().all(|name| passed.contains(name)), "{passed:?}");
@@ -202,11 +203,10 @@ fn the_storage_of_an_api_server_guards_its_writes_and_shares_leases() {
 #[ignore = "extended"]
 fn repeated_runs_have_a_median_and_can_be_compared_and_run_again() {
     let directory = tempfile::tempdir().unwrap();
-    let scenario = "name = \"mine\"\n[cluster]\nmembers = 1\n[dataset]\nusers = 20\nevents = 4\n\
-                    [load]\nbuyers = 4\nwarm_up = \"0s\"\nduration = \"1s\"\ntimeout = \"10s\"\n";
+    let scenario = "name = \"mine\"\n[cluster]\nmembers = 1\n[dataset]\nusers = 20\nevents = 4\n[load]\nbuyers = 4\n";
     fs::write(directory.path().join("mine.toml"), scenario).unwrap();
     let arguments = ["run", "mine.toml", "--seed", "5", "--strategy", "optimistic,batched", "--runs", "2", "--out", "first"];
-    ticketcd(&arguments).current_dir(directory.path()).run().expect_code(0);
+    ticketcd(&arguments).until(Until::Operations(200)).current_dir(directory.path()).run().expect_code(0);
     let matrix = |name: &str| -> Value { read_json(&directory.path().join(name).join("matrix.json")) };
     let runs = |matrix: &Value| -> Vec<(String, u64)> {
         let rows = matrix["rows"].as_array().unwrap().iter();

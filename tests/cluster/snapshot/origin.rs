@@ -13,13 +13,13 @@ use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Route, Testbed};
 
-use crate::support::{eventually, find_check, local_options, ticketcd, unwrapped};
+use crate::support::{Until, eventually, find_check, local_options, ticketcd, unwrapped};
 
 pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const M1: MemberIndex = MemberIndex(0);
 
-/// A pause of the machine can use up a load of one second before the checks have anything to judge.
-pub const ENOUGH_OPERATIONS: &str = "load.operations_min=50";
+/// Enough for every check to have something to judge.
+pub const ENOUGH_OPERATIONS: Until<'_> = Until::Operations(200);
 
 pub struct Origin {
     pub testbed: Testbed,
@@ -110,9 +110,15 @@ impl Outcome {
 
     /// A short run of one member that begins with a snapshot.
     pub fn of_run(etcd: &EtcdBinary, snapshot: &Path, settings: &[&str]) -> Self {
+        Self::of_run_until(ENOUGH_OPERATIONS, etcd, snapshot, settings)
+    }
+
+    /// The same with another end of the load.
+    pub fn of_run_until(end: Until<'_>, etcd: &EtcdBinary, snapshot: &Path, settings: &[&str]) -> Self {
         let snapshot = format!("cluster.snapshot={:?}", snapshot.to_str().unwrap());
-        let small = ["cluster.members=1", "load.duration=1s", "load.warm_up=0s", "load.buyers=2", "load.workload.kv.key_space_size=100"];
-        let settings = small.into_iter().chain([ENOUGH_OPERATIONS, snapshot.as_str()]).chain(settings.iter().copied());
+        let small = ["cluster.members=1", "load.warm_up=0s", "load.buyers=2", "load.workload.kv.key_space_size=100"];
+        let end = end.settings();
+        let settings = end.iter().map(String::as_str).chain(small).chain([snapshot.as_str()]).chain(settings.iter().copied());
         let settings = settings.flat_map(|setting| ["--set", setting]);
         Self::of(&["run", "kv", "--etcd", etcd.path.to_str().unwrap()].into_iter().chain(settings).collect::<Vec<_>>())
     }
