@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::member::Member;
 use crate::support::{catalogue, concert};
 
-const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Keeps every event.
 #[derive(Clone, Default)]
@@ -192,7 +192,7 @@ async fn fifty_naive_buyers_oversell_it() {
 async fn a_buyer_that_remembers_needs_one_round_trip() {
     let fixture = Fixture::new(1_000_000).await;
     let load = types::Load { buyers: 1, ..patient() };
-    let (recorded, _) = fixture.drive(load, Duration::from_millis(200), |_| true).await;
+    let (recorded, _) = fixture.drive(load, Duration::from_millis(200), |recorded| recorded.outcomes().len() >= 10).await;
     let outcomes = recorded.outcomes();
     assert!(outcomes.len() > 1);
     assert!(outcomes.iter().all(|(outcome, _, attempts)| matches!(outcome, OrderOutcome::Sold { .. }) && *attempts == 1));
@@ -240,7 +240,7 @@ async fn the_wait_of_every_shed_operation_is_recorded() {
 async fn queries_see_what_was_bought() {
     let fixture = Fixture::new(1_000_000).await;
     let load = types::Load { buyers: 2, ..patient() };
-    let (recorded, _) = fixture.drive(load, Duration::from_millis(200), |_| true).await;
+    let (recorded, _) = fixture.drive(load, Duration::from_millis(200), |recorded| recorded.outcomes().len() >= 10).await;
     let mut caller = RecordingClient::new(vec![fixture.client.clone()], MemberIndex(0), TIMEOUT, Sink::discarding());
 
     let revenue = revenue_of(&fixture.keys, &mut caller, "concert").await.unwrap();

@@ -25,11 +25,12 @@ fn the_setup_runs_once_before_the_instances_and_each_gets_an_endpoint_of_its_own
 
 #[test]
 fn a_setup_that_fails_or_hangs_starts_no_program() {
-    for (setup, message) in
-        [("echo $$ >pid; exit 3", "--setup command failed with exit code 3"), ("echo $$ >pid; exec sleep 600", "did not end within")]
-    {
+    // Only the command that hangs may reach its timeout.
+    let failing = ["--setup", "echo $$ >pid; exit 3"];
+    let hanging = ["--setup", "echo $$ >pid; exec sleep 600", "--set", "program.start_timeout=2s"];
+    for (setup, message) in [(&failing[..], "--setup command failed with exit code 3"), (&hanging[..], "did not end within")] {
         let directory = tempfile::tempdir().unwrap();
-        let exec = ticketcd(&["exec", "--setup", setup, "--set", "program.start_timeout=2s"]).args(&CALM).args(&["--", "touch", "started"]);
+        let exec = ticketcd(&["exec"]).args(setup).args(&CALM).args(&["--", "touch", "started"]);
         exec.current_dir(directory.path()).run().expect_code(4).expect_unwrapped(message);
         assert!(!directory.path().join("started").exists());
         assert!(!is_alive(fs::read_to_string(directory.path().join("pid")).unwrap().trim().parse().unwrap()));
