@@ -22,7 +22,7 @@ use tokio::process::Command;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::support::{
-    Output, Ticketcd, etcd_binary, eventually, find_check, is_stopped, local_options, newest_of_line, read_json, ticketcd, unwrapped,
+    Output, Ticketcd, Until, etcd_binary, eventually, find_check, is_stopped, local_options, newest_of_line, read_json, ticketcd, unwrapped,
 };
 
 /// How long a command may take at the very most: a child that hangs fails the test.
@@ -38,11 +38,13 @@ stock = { min = 300, max = 600 }
 [load]
 buyers = 16
 warm_up = "500ms"
-duration = "4s"
 arrivals.closed = { think = "10ms" }
 mix = { purchase = 60, search = 20, orders = 10, board = 10 }
 queries.read = "serializable"
 "#;
+
+/// Enough for every kind of operation in [`SCENARIO`], and for events on its boards.
+const SHORT_SALE: Until = Until::Operations(800);
 
 /// A cluster of someone else, without TLS.
 struct Cluster {
@@ -80,6 +82,10 @@ impl Cluster {
 
     async fn run(&self, arguments: &[&str], endpoints: &str) -> Output {
         self.command(arguments, endpoints).run_within(PATIENCE).await
+    }
+
+    async fn run_until(&self, end: Until<'_>, arguments: &[&str], endpoints: &str) -> Output {
+        self.command(arguments, endpoints).until(end).run_within(PATIENCE).await
     }
 
     fn result(&self, run: &str) -> Value {
@@ -168,7 +174,7 @@ async fn one_endpoint_leads_to_every_member_that_responds() {
     })
     .await;
     cluster
-        .run(&["run", "small.toml", "--seed", "1", "--out", "one"], &cluster.url(follower))
+        .run_until(SHORT_SALE, &["run", "small.toml", "--seed", "1", "--out", "one"], &cluster.url(follower))
         .await
         .expect_code(0)
         .expect_unwrapped("found in the cluster's list of members, and used too");
@@ -193,7 +199,7 @@ async fn members_that_are_reached_through_a_balancer_only_are_judged_by_what_one
     let cluster = Cluster::start(3, &[format!("--advertise-client-urls={door}")]).await;
     let balancer = Balancer::start((0..3).map(|member| cluster.url(member)).collect()).await;
     cluster
-        .run(&["run", "small.toml", "--seed", "1", "--out", "behind"], &balancer.url)
+        .run_until(SHORT_SALE, &["run", "small.toml", "--seed", "1", "--out", "behind"], &balancer.url)
         .await
         .expect_code(0)
         .expect_unwrapped("cannot be reached one by one");
@@ -221,7 +227,7 @@ async fn the_cache_and_the_watch_ids_of_a_grpc_proxy_are_no_violations_of_etcd()
     eventually("the proxy listens", async || TcpStream::connect(&address).await.is_ok()).await;
 
     cluster
-        .run(&["run", "small.toml", "--seed", "1", "--out", "proxied"], &address)
+        .run_until(SHORT_SALE, &["run", "small.toml", "--seed", "1", "--out", "proxied"], &address)
         .await
         .expect_code(0)
         .expect_unwrapped("is a grpc-proxy");
@@ -243,17 +249,19 @@ async fn a_healthy_run_on_one_member_passes_without_the_faults_that_it_lacks() {
         .await
         .expect_code(64)
         .expect_unwrapped("--skip-unavailable-faults");
+    let end =
+        Until::Elapsed { time: "4s", because: "a load with a total may have no fault, and a fault that is skipped cannot end the load" };
     cluster
-        .run(&["run", "broken.toml", "--seed", "1", "--skip-unavailable-faults", "--out", "one"], &cluster.url(0))
+        .run_until(end, &["run", "broken.toml", "--seed", "1", "--skip-unavailable-faults", "--out", "one"], &cluster.url(0))
         .await
         .expect_code(0)
         .expect_unwrapped("skipped: partition");
     assert!(!has(&cluster.result("one"), "replicas"));
 
     // What a load will write is not known beforehand: it is measured, and never a reason to refuse a cluster with etcd's default quota.
-    for duration in ["load.duration=\"2s\"", "load.duration=\"90s\""] {
+    for dry_run_duration in ["load.duration=\"2s\"", "load.duration=\"90s\""] {
         cluster
-            .run(&["run", "kv", "--set", duration, "--skip-unavailable-faults", "--dry-run"], &cluster.url(0))
+            .run(&["run", "kv", "--set", dry_run_duration, "--skip-unavailable-faults", "--dry-run"], &cluster.url(0))
             .await
             .expect_code(0)
             .expect_unwrapped("2,048 MiB");
@@ -304,9 +312,9 @@ async fn the_load_ends_before_the_quota_is_reached() {
     // At this rate a busy machine may look away for two seconds, and the quota is still not reached.
     const QUOTA: u64 = 48 << 20;
     let cluster = Cluster::start(1, &[format!("--quota-backend-bytes={QUOTA}")]).await;
-    let large = "name = \"large\"\n[load]\nbuyers = 8\narrivals.closed = { think = \"100ms\" }\nwarm_up = \"100ms\"\nduration = \"120s\"\nworkload.kv = { val_size = 30000, key_space_size = 50 }\n";
+    let large = "name = \"large\"\n[load]\nbuyers = 8\narrivals.closed = { think = \"100ms\" }\nwarm_up = \"100ms\"\nworkload.kv = { val_size = 30000, key_space_size = 50 }\n";
     fs::write(cluster.directory.path().join("large.toml"), large).unwrap();
-    let output = cluster.run(&["run", "large.toml", "--seed", "1", "--out", "large"], &cluster.url(0)).await;
+    let output = cluster.run_until(Until::Stopped, &["run", "large.toml", "--seed", "1", "--out", "large"], &cluster.url(0)).await;
     output.expect_code(0).expect_unwrapped("Stopping the load before the cluster rejects writes");
     assert!(cluster.result("large")["notes"].to_string().contains("The load was stopped early"), "{output}");
     let status = cluster.client(0).await.status(TIMEOUT).await.unwrap();
@@ -326,10 +334,9 @@ async fn the_next_command_names_what_a_killed_run_has_left_and_how_to_remove_it(
         "[[fault]]\nat = \"500ms\"\ninject.pause = {{ target = \"m3\", for = \"60s\" }}\n\
          [cluster.external.hooks]\npause = \"kill -STOP {pid}\"\nresume = \"kill -CONT {pid}\"\n"
     );
-    let long = SCENARIO.replace("4s", "100s");
-    fs::write(cluster.directory.path().join("killed.toml"), format!("{long}{faults}")).unwrap();
+    fs::write(cluster.directory.path().join("killed.toml"), format!("{SCENARIO}{faults}")).unwrap();
     let endpoints = (0..3).map(|member| cluster.url(member)).collect::<Vec<_>>().join(",");
-    let run = cluster.command(&["run", "killed.toml", "--seed", "1", "--out", "killed"], &endpoints);
+    let run = cluster.command(&["run", "killed.toml", "--seed", "1", "--out", "killed"], &endpoints).until(Until::Stopped);
     let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).into_tokio().spawn().unwrap();
     // Not `heal.json`: it is written before the hook runs.
     eventually("the member is paused", async || is_stopped(pid)).await;

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{read_json, ticketcd};
+use crate::support::{Until, read_json, ticketcd};
 
 #[test]
 fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
@@ -12,8 +12,10 @@ fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
     // what else runs on it.
     let slow_links = r#"fault=[{at="0s",inject.latency={on.peers="all",delay="5ms",for="29s"}}]"#;
     let arguments = ["capacity", "kv", "--objective", "put.response.p99 below 1s", "--set", "load.buyers=4", "--set", slow_links];
-    let shorter = ["--set", "load.arrivals.search.step=1s", "--set", "load.duration=30s", "--json", "--out", &out];
-    let output = ticketcd(&arguments).args(&shorter).run();
+    let shorter = ["--set", "load.arrivals.search.step=1s", "--json", "--out", &out];
+    let end =
+        Until::Elapsed { time: "30s", because: "a search measures rates in steps of time, and the slow links must last for all of them" };
+    let output = ticketcd(&arguments).args(&shorter).until(end).run();
     let result = output.json();
     let capacity = &result["capacity"];
     let missed_at = capacity["missed_at_per_second"].as_f64().unwrap_or_else(|| panic!("{capacity}"));
@@ -57,8 +59,9 @@ fn a_member_with_a_slow_cpu_has_the_highest_status_latency() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run");
     let slow = r#"fault=[{at="0s",inject.slow_cpu={target="m2",share_percent=10,for="4s"}}]"#;
-    let arguments = ["run", "kv", "--seed", "1", "--json", "--set", slow, "--set", "load.duration=4s", "--set", "load.buyers=4"];
-    let result = ticketcd(&arguments).arg("--out").arg(out).run().json();
+    let arguments = ["run", "kv", "--seed", "1", "--json", "--set", slow, "--set", "load.buyers=4"];
+    let end = Until::Elapsed { time: "4s", because: "the latencies are compared over the whole load, so it must end when the fault does" };
+    let result = ticketcd(&arguments).until(end).arg("--out").arg(out).run().json();
     let members = result["resources"]["members"].as_array().unwrap();
     let slowest = members.iter().max_by(|one, other| one["status_ms"].as_f64().unwrap().total_cmp(&other["status_ms"].as_f64().unwrap()));
     assert_eq!(slowest.unwrap()["name"], "m2", "{members:#?}");

@@ -6,28 +6,28 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Output, Prerequisite, Ticketcd, find_check, newest_of_line, require, ticketcd};
+use crate::support::{Output, Prerequisite, Ticketcd, Until, find_check, newest_of_line, require, ticketcd};
 
 /// A load that leaves the machine to the members.
-pub const LIGHT_LOAD: [&str; 7] = [
+pub const LIGHT_LOAD: [&str; 6] = [
     "cluster.election_timeout=500ms",
     "cluster.heartbeat_interval=50ms",
     "load.buyers=3",
     "load.warm_up=0s",
-    "load.duration=120s",
     "load.arrivals={closed={think='50ms'}}",
     "load.workload={kv={put=1,range=1,key_space_size=3}}",
 ];
 
-/// A load of one second, which goes on if a pause of the machine has left it without the operations that the checks need.
-const BRIEF_LOAD: [&str; 2] = ["load.duration=1s", "load.operations_min=20"];
+/// Enough operations for the checks of a run without faults.
+const BRIEF_LOAD: Until = Until::Operations(50);
 
 fn command(directory: &Path, settings: &[&str]) -> Ticketcd {
     ticketcd(&["run", "kv", "--json", "--seed", "1", "--out", "run"]).set(&LIGHT_LOAD).set(settings).current_dir(directory)
 }
 
+/// Runs the load until the faults in `settings` are over.
 fn run(directory: &Path, settings: &[&str]) -> Output {
-    command(directory, settings).run()
+    command(directory, settings).until(Until::FaultsAreOver { operations: 20 }).run()
 }
 
 /// How often the members logged a message.
@@ -45,8 +45,7 @@ fn each_crash_interrupts_one_defragmentation_which_is_then_repeated() {
     require(Prerequisite::Fuse);
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
-    let result =
-        run(at, &["load.ends_with_faults=true", r#"fault=[{at="0s",inject.crash_points={during="defragment"}}]"#]).expect_code(0).json();
+    let result = run(at, &[r#"fault=[{at="0s",inject.crash_points={during="defragment"}}]"#]).expect_code(0).json();
     let covered = covered(&result, "a defragmentation");
     for step in ["write 1 of the defragmented copy", "rename 1 of the defragmented copy"] {
         assert!(covered.iter().any(|covered| covered == step), "{step} is not in {covered:?}");
@@ -68,7 +67,7 @@ fn a_member_crashes_after_each_kind_of_change_and_shows_what_it_has_kept() {
     let crash = r#"fault=[{at="0s",inject.crash_points={during="change_state"}}]"#;
     let flags = "cluster.flags=['--strict-reconfig-check=false','--bcrypt-cost=4']";
     // Without writes of the load, no change has to be given up.
-    let result = run(at, &["load.ends_with_faults=true", "load.workload.kv.put=0", flags, crash]).expect_code(0).json();
+    let result = run(at, &["load.workload.kv.put=0", flags, crash]).expect_code(0).json();
     assert_eq!(covered(&result, "a series of changes").len(), 22);
     assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + 22);
     // One for each crash, two in each audit, and one for each member across the restart.
@@ -91,7 +90,7 @@ fn every_batch_of_a_compaction_counts_as_found() {
     let directory = tempfile::tempdir().unwrap();
     let flags = "cluster.flags=['--compaction-batch-limit=1','--compaction-sleep-interval=1ms']";
     let crash = r#"fault=[{at="0s",inject.crash_points={during="compact",time_limit="1ms"}}]"#;
-    let result = run(directory.path(), &["load.ends_with_faults=true", flags, crash]).expect_code(0).json();
+    let result = run(directory.path(), &[flags, crash]).expect_code(0).json();
     // The fault's own keys have 18 revisions. Each batch that removes one of the 10 old ones writes its pages, and then the root.
     let found = result["coverage"]["crash_points"]["a compaction"]["found"].as_array().unwrap();
     assert!(found.contains(&"write 20 of the database".into()), "{found:?}");
@@ -105,7 +104,7 @@ fn a_membership_change_begins_with_its_entry_in_the_wal() {
     let directory = tempfile::tempdir().unwrap();
     let flags = "cluster.flags=['--strict-reconfig-check=false']";
     let crash = r#"fault=[{at="0s",inject.crash_points={during="change_membership",time_limit="1ms"}}]"#;
-    run(directory.path(), &["load.ends_with_faults=true", flags, crash]).expect_code(0);
+    run(directory.path(), &[flags, crash]).expect_code(0);
     let recorded = fs::read_to_string(directory.path().join("run/faults.jsonl")).unwrap();
     assert!(recorded.contains(r#""steps":["write 1 of the WAL","#) && recorded.contains("write 1 of the database"), "{recorded}");
 }
@@ -118,7 +117,7 @@ fn members_install_one_snapshot_after_another() {
     let at = directory.path();
     let flags = r#"cluster.flags=["--snapshot-count=10","--snapshot-catchup-entries=20"]"#;
     let crash = r#"fault=[{at="0s",inject.crash_points={during="install_snapshot",time_limit="4s"}}]"#;
-    let result = run(at, &["load.ends_with_faults=true", flags, crash]).expect_code(0).json();
+    let result = run(at, &[flags, crash]).expect_code(0).json();
     let covered = covered(&result, "a snapshot installation");
     assert!(!covered.is_empty() && logged(at, "sending database snapshot") > covered.len(), "{covered:?}");
 }
@@ -128,7 +127,7 @@ fn an_operation_that_never_happens_makes_the_run_invalid() {
     require(Prerequisite::Fuse);
     let directory = tempfile::tempdir().unwrap();
     let crash = r#"fault=[{at="0s",inject.crash_points={during="take_snapshot"}}]"#;
-    run(directory.path(), &["load.ends_with_faults=true", crash]).expect_code(4).expect_stdout("no member began a snapshot; set");
+    run(directory.path(), &[crash]).expect_code(4).expect_stdout("no member began a snapshot; set");
 }
 
 #[test]
@@ -140,11 +139,11 @@ fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
     let directory = tempfile::tempdir().unwrap();
     let flags = r#"cluster.flags=["--enable-grpc-gateway=true","--max-request-bytes=5000000","--max-txn-ops=1000000","--bcrypt-cost=4"]"#;
     let switches = ["tls", "auth", "jwt", "grows", "check_availability", "record_protocol"].map(|key| format!("cluster.{key}=true"));
-    let settings: Vec<&str> = switches.iter().map(String::as_str).chain([etcd.as_str(), flags]).chain(BRIEF_LOAD).collect();
+    let settings: Vec<&str> = switches.iter().map(String::as_str).chain([etcd.as_str(), flags]).collect();
     // etcd splits the flag for its tokens at these characters.
     let scratch = directory.path().join("a=b,c");
     fs::create_dir(&scratch).unwrap();
-    let result = command(directory.path(), &settings).env("TMPDIR", scratch).run().expect_code(0).json();
+    let result = command(directory.path(), &settings).until(BRIEF_LOAD).env("TMPDIR", scratch).run().expect_code(0).json();
     // Twelve probes through each member, and two for each member that joined.
     assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 12 * 3 + 2 * 2);
     assert!(logged(directory.path(), "promote member") >= 2);
@@ -160,7 +159,6 @@ fn a_member_that_is_told_to_compact_slowly_is_not_accused() {
         "cluster.check_availability=true",
         "cluster.flags=['--compaction-batch-limit=1','--compaction-sleep-interval=100ms']",
         "load.workload.kv.key_space_size=130",
-        "load.ends_with_faults=true",
         "fault=[{at='0s',inject.compact={physical=false}}]",
     ];
     let result = run(directory.path(), &settings).expect_code(0).json();
@@ -174,7 +172,7 @@ fn an_old_release_is_not_accused_of_being_unavailable() {
     let directory = tempfile::tempdir().unwrap();
     let etcd = format!("cluster.etcd={}", old.path.display());
     let settings = [&etcd, "cluster.members=1", "cluster.check_availability=true"];
-    let result = command(directory.path(), &settings).set(&BRIEF_LOAD).run().expect_code(0).json();
+    let result = command(directory.path(), &settings).until(BRIEF_LOAD).run().expect_code(0).json();
     assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
 }
 
@@ -184,7 +182,7 @@ fn a_release_with_the_v2_api_is_not_accused_of_being_unavailable() {
     let directory = tempfile::tempdir().unwrap();
     let etcd = format!("cluster.etcd={}", newest_of_line(5).path.display());
     let settings = [&etcd, "cluster.flags=['--enable-v2']", "cluster.members=1", "cluster.check_availability=true"];
-    let result = command(directory.path(), &settings).set(&BRIEF_LOAD).run().expect_code(0).json();
+    let result = command(directory.path(), &settings).until(BRIEF_LOAD).run().expect_code(0).json();
     assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
 }
 
@@ -194,7 +192,7 @@ fn the_audit_sends_nothing_that_an_old_member_cannot_apply() {
     let (old, new) = (newest_of_line(4), newest_of_line(5));
     let directory = tempfile::tempdir().unwrap();
     let etcd = format!("cluster.etcd=['{}','{1}','{1}']", old.path.display(), new.path.display());
-    let result = command(directory.path(), &[&etcd]).set(&BRIEF_LOAD).run().expect_code(0).json();
+    let result = command(directory.path(), &[&etcd]).until(BRIEF_LOAD).run().expect_code(0).json();
     assert_eq!(find_check(&result, "replicas")["evidence"]["auth_comparisons"], 2 * 2);
 }
 
@@ -203,7 +201,7 @@ fn a_slow_database_delays_commits_and_not_the_wal() {
     require(Prerequisite::Fuse);
     let directory = tempfile::tempdir().unwrap();
     let slow = r#"fault=[{at="0s",inject.disk={target="m1",trouble.slow_database="600ms",for="3s"}}]"#;
-    run(directory.path(), &["load.duration=4s", "load.timeout=10s", slow]).expect_code(0);
+    run(directory.path(), &["load.timeout=10s", slow]).expect_code(0);
     let log = fs::read_to_string(directory.path().join("run/members/m1.log")).unwrap();
     assert!(log.contains("apply request took too long"));
     let faults = fs::read_to_string(directory.path().join("run/faults.jsonl")).unwrap();
@@ -221,7 +219,7 @@ fn a_defragmentation_fails_on_a_nearly_full_disk_and_the_member_keeps_running() 
     let at = directory.path();
     let faults =
         r#"fault=[{at="0s",inject.disk={target="m1",trouble="nearly_full",for="4s"}},{at="200ms",inject.defragment={target="m1"}}]"#;
-    run(at, &["load.ends_with_faults=true", faults]).expect_code(0);
+    run(at, &[faults]).expect_code(0);
     assert!(fs::read_to_string(at.join("run/members/m1.log")).unwrap().contains("no space left on device"));
     assert_eq!((logged(at, "failed to defragment"), logged(at, "finished defragment")), (1, 0));
     assert_eq!(logged(at, "starting an etcd server"), 2 * 3);
@@ -231,7 +229,8 @@ fn a_defragmentation_fails_on_a_nearly_full_disk_and_the_member_keeps_running() 
 fn a_short_load_is_extended_to_its_minimum_or_is_invalid() {
     let run_for = |minimum: &str| {
         let directory = tempfile::tempdir().unwrap();
-        run(directory.path(), &["cluster.members=1", "load.duration=1s", &format!("load.operations_min={minimum}")])
+        let end = Until::Elapsed { time: "1s", because: "the test is about a load whose time is up before it has done enough" };
+        command(directory.path(), &["cluster.members=1", &format!("load.operations_min={minimum}")]).until(end).run()
     };
     // Three clients that think for 50 ms need more than 2 s for these.
     let result = run_for("150").expect_code(0).json();

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::support::{Output, Prerequisite, read_json, require, ticketcd_via};
+use crate::support::{Output, Prerequisite, Until, read_json, require, ticketcd_via};
 
 /// A shell that leaves a file open, as a CI system may.
 #[test]
@@ -31,10 +31,14 @@ fn a_started_program_inherits_no_descriptors() {
 /// Runs a load with 192 connections, under a limit that `ulimit` sets with these arguments.
 fn run_under(limit: &str, faults: &str) -> Output {
     let directory = tempfile::tempdir().unwrap();
-    let load = "--set load.warm_up=0s --set load.duration=4s --set load.buyers=192 --set load.channels=64";
-    let script =
-        format!("ulimit {limit} && exec \"$0\" run kv --seed 1 {load} --set load.timeout=10s --set 'fault=[{faults}]' --out run 2>&1");
-    ticketcd_via(&["bash", "-c", &script], &[]).env("COLUMNS", "1000").current_dir(directory.path()).run()
+    let script = format!("ulimit {limit} && exec \"$0\" \"$@\" 2>&1");
+    let end = if faults.is_empty() { Until::Operations(3_000) } else { Until::FaultsAreOver { operations: 0 } };
+    ticketcd_via(&["bash", "-c", &script], &["run", "kv", "--seed", "1", "--out", "run"])
+        .set(&["load.warm_up=0s", "load.buyers=192", "load.channels=64", "load.timeout=10s", &format!("fault=[{faults}]")])
+        .until(end)
+        .env("COLUMNS", "1000")
+        .current_dir(directory.path())
+        .run()
 }
 
 #[test]
@@ -62,9 +66,10 @@ fn a_member_that_cannot_restart_for_lack_of_our_descriptors_is_no_violation() {
 fn a_run_without_spare_descriptors_is_invalid_although_no_request_fails() {
     const LIMIT: usize = 200;
     let directory = tempfile::tempdir().unwrap();
-    let settings = "--set cluster.members=1 --set load.warm_up=0s --set load.duration=5m --set load.arrivals.constant.rate=50";
-    let script = format!("ulimit -n {LIMIT} && exec \"$0\" run kv {settings} --live=0 --out run >output 2>&1");
-    let mut run = ticketcd_via(&["bash", "-c", &script], &[]).env("COLUMNS", "1000").current_dir(directory.path()).spawn();
+    let settings = "--set cluster.members=1 --set load.warm_up=0s --set load.arrivals.constant.rate=50";
+    let script = format!("ulimit -n {LIMIT} && exec \"$0\" run kv {settings} \"$@\" --live=0 --out run >output 2>&1");
+    let mut run =
+        ticketcd_via(&["bash", "-c", &script], &[]).until(Until::Stopped).env("COLUMNS", "1000").current_dir(directory.path()).spawn();
     let output = || fs::read_to_string(directory.path().join("output")).unwrap_or_default();
     let address = wait_for("the page", || Some(output().split_once("live: http://")?.1.split_once('/')?.0.to_owned()));
     let mut viewer = TcpStream::connect(&address).unwrap();

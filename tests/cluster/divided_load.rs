@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ticketcd_client::etcd::{Endpoint, Security, page};
 use ticketcd_history::run_dir::RunDir;
 
-use crate::support::{eventually, ticketcd};
+use crate::support::{Until, eventually, ticketcd};
 
 const DESCRIPTORS: &str = "process_open_fds";
 const KEYS: &str = "etcd_debugging_mvcc_keys_total";
@@ -18,16 +18,8 @@ const WATCHES: &str = "etcd_debugging_mvcc_watcher_total";
 /// Far more than an idle member has descriptors.
 const CONNECTIONS: f64 = 90.0;
 
-/// 300 operations in three seconds, over [`CONNECTIONS`] connections.
-const LOAD: [&str; 7] = [
-    "cluster.members=1",
-    "fault=[]",
-    "load.buyers=90",
-    "load.channels=90",
-    "load.warm_up=0s",
-    "load.total=300",
-    "load.arrivals={constant={rate=100}}",
-];
+/// 100 operations a second, over [`CONNECTIONS`] connections.
+const LOAD: [&str; 4] = ["cluster.members=1", "load.buyers=90", "load.channels=90", "load.arrivals={constant={rate=100}}"];
 
 const PAGE_BYTES_MAX: u64 = 1 << 20;
 
@@ -46,6 +38,7 @@ async fn seen_by_etcd(workload: &[&str], drivers: &[&str]) -> Seen {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("load.toml"), "name = 'load'").unwrap();
     let command = ticketcd(&["run", "load.toml", "--seed", "1", "--out", "run"]).args(drivers).set(&LOAD).set(workload);
+    let command = command.until(Until::Operations(300));
     let mut run = command.current_dir(&directory).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let url = || Some(RunDir::new(directory.path().join("run")).read_info().ok()?.members.first()?.endpoint.clone());
     eventually("the member runs", async || url().is_some() || run.try_wait().unwrap().is_some()).await;

@@ -15,13 +15,15 @@ use testcontainers::bollard::query_parameters::{
     ListContainersOptionsBuilder, ListImagesOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
 };
 
-use crate::support::{Prerequisite, etcd_binary, eventually, find_check, read_json, require, ticketcd};
+use crate::support::{Prerequisite, Until, etcd_binary, eventually, find_check, read_json, require, ticketcd};
 
 /// The label of everything that the program makes, `…/PID/START`.
 const OWNER: &str = "ticketcd.owner";
 
 /// How long a run may take to end once it cannot go on.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
+
+const AFTER_THE_FAULTS: Until = Until::FaultsAreOver { operations: 100 };
 
 /// The engine, as a [`Prerequisite`].
 async fn engine() -> Docker {
@@ -71,7 +73,6 @@ events = 4
 stock = { min = 300, max = 600 }
 [load]
 buyers = 20
-duration = "15s"
 arrivals.closed = { think = "20ms" }
 [[fault]]
 at = "1s"
@@ -94,6 +95,7 @@ async fn a_run_under_faults_passes_and_leaves_nothing() {
     let at = |name: &str| directory.path().join(name).display().to_string();
     fs::write(at("contained.toml"), SCENARIO).unwrap();
     let child = ticketcd(&["run", &at("contained.toml"), "--seed", "3", "--out", &at("run")])
+        .until(AFTER_THE_FAULTS)
         .stdin(Stdio::null())
         .arg("--etcd")
         .arg(etcd_binary())
@@ -134,7 +136,6 @@ backend = "docker"
 [load]
 buyers = 10
 workload.kv = {}
-duration = "40s"
 arrivals.closed = { think = "200ms" }
 [[fault]]
 at = "0s"
@@ -162,7 +163,12 @@ async fn a_member_that_takes_over_an_address_does_not_get_the_requests_for_its_f
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name).display().to_string();
     fs::write(at("swapped.toml"), SWAPPED_ADDRESSES).unwrap();
-    ticketcd(&["run", &at("swapped.toml"), "--seed", "1", "--out", &at("run")]).arg("--etcd").arg(etcd_binary()).run().expect_code(0);
+    ticketcd(&["run", &at("swapped.toml"), "--seed", "1", "--out", &at("run")])
+        .until(AFTER_THE_FAULTS)
+        .arg("--etcd")
+        .arg(etcd_binary())
+        .run()
+        .expect_code(0);
     let samples = ticketcd(&["history", "cat", &at("run"), "--kind", "sample"]).run().stdout;
     let samples = samples.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["sample"].take());
     let identities: BTreeSet<_> =
@@ -177,7 +183,6 @@ backend = "docker"
 [load]
 buyers = 10
 workload.kv = {}
-duration = "20s"
 arrivals.closed = { think = "200ms" }
 [[fault]]
 at = "1s"
@@ -193,7 +198,12 @@ async fn a_member_that_restarts_while_it_is_disconnected_comes_back() {
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name).display().to_string();
     fs::write(at("restarted.toml"), RESTARTED_OFF_THE_NETWORK).unwrap();
-    ticketcd(&["run", &at("restarted.toml"), "--seed", "1", "--out", &at("run")]).arg("--etcd").arg(etcd_binary()).run().expect_code(0);
+    ticketcd(&["run", &at("restarted.toml"), "--seed", "1", "--out", &at("run")])
+        .until(AFTER_THE_FAULTS)
+        .arg("--etcd")
+        .arg(etcd_binary())
+        .run()
+        .expect_code(0);
     let result = read_json(&directory.path().join("run/result.json"));
     for check in ["recovery", "replicas"] {
         assert_eq!(find_check(&result, check)["verdict"], "pass", "{check}");
@@ -206,6 +216,7 @@ async fn an_oversell_is_found() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
     let child = ticketcd(&["run", "demo-naive", "--backend", "docker", "--seed", "1", "--out", &out])
+        .until(Until::Operations(1_500))
         .stdin(Stdio::null())
         .arg("--etcd")
         .arg(etcd_binary())
@@ -223,7 +234,8 @@ async fn a_container_that_someone_removes_ends_the_run_with_its_name() {
     let docker = engine().await;
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
-    let mut child = ticketcd(&["run", "demo-safe", "--backend", "docker", "--seed", "1", "--set", "load.duration=10m", "--out", &out])
+    let mut child = ticketcd(&["run", "demo-safe", "--backend", "docker", "--seed", "1", "--out", &out])
+        .until(Until::Stopped)
         .stdin(Stdio::null())
         .arg("--etcd")
         .arg(etcd_binary())
@@ -271,10 +283,10 @@ async fn a_harness_that_is_killed_leaves_nothing_and_a_named_image_is_run() {
     let image = owned.iter().find_map(|found| found.strip_prefix("image ")).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
-    let shorter = ["--set", "load.duration=2s", "--set", "cluster.members=1"];
     ticketcd(&["run", "demo-safe", "--image", image, "--seed", "1", "--out", &out])
         .stdin(Stdio::null())
-        .args(&shorter)
+        .set(&["cluster.members=1"])
+        .until(Until::Operations(300))
         .run()
         .expect_code(0);
     let info = read_json(&directory.path().join("run/run.json"));

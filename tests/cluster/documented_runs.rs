@@ -16,7 +16,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use crate::support::manual::{pages, value, words};
-use crate::support::{Prerequisite, etcd_binary, read_json, require, ticketcd_binary};
+use crate::support::{Prerequisite, Until, etcd_binary, read_json, require, ticketcd_binary};
 
 const ON_KUBERNETES: &str = "it needs Kubernetes; tests/kubernetes makes runs there";
 
@@ -290,8 +290,10 @@ fn shortened(command: &str) -> String {
     let scarce = if is_unsafe(command) { SCARCE } else { "" };
     let objectives = if value(&words, "--objective").is_some() { "" } else { NO_OBJECTIVES };
     // On a busy machine, the interpreters of a script need several seconds to start.
-    let seconds = if runs_script(command) { 8 } else { 2 };
-    format!("{command} --set load.duration={seconds}s {SHORTER} {objectives} {more} {scarce}")
+    let time = if runs_script(command) { "8s" } else { "2s" };
+    let end = Until::Elapsed { time, because: "some of the manual's loads change their rate over time, and cannot end by count" };
+    let end = end.settings().join(" --set ");
+    format!("{command} --set {end} {SHORTER} {objectives} {more} {scarce}")
 }
 
 /// The runs of the baseline and the candidate in `docs/guides/ci.md`. They are copies of one run that began at different

@@ -12,7 +12,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 
 use crate::seeded_bugs::seeded_etcd;
-use crate::support::{Running, Ticketcd, eventually, find_check, ticketcd, unwrapped};
+use crate::support::{Running, Ticketcd, Until, eventually, find_check, ticketcd, unwrapped};
 
 const SKEW: &str = "2000:200,-2000:-200,0:0";
 
@@ -34,8 +34,8 @@ fn explanation(anomaly: &Value) -> String {
 #[test]
 fn wrong_clocks_are_measured_and_accuse_nobody_under_leases_watches_and_faults() {
     let directory = tempfile::tempdir().unwrap();
-    let settings = ["load.buyers=30", "load.duration=15s", "load.mix.board=5", "load.housekeeping.compact_every=2s", WAIVER];
-    let result = command(directory.path(), "holds", &settings).run().json();
+    let settings = ["load.buyers=30", "load.mix.board=5", "load.housekeeping.compact_every=2s", WAIVER];
+    let result = command(directory.path(), "holds", &settings).until(Until::FaultsAreOver { operations: 500 }).run().json();
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
     for (name, evidence) in
         [("real_time", "operations_compared"), ("sessions", "operations_compared"), ("watch", "events"), ("leases", "leases")]
@@ -53,9 +53,9 @@ fn wrong_clocks_are_measured_and_accuse_nobody_under_leases_watches_and_faults()
 #[ignore = "extended"]
 fn every_kind_of_request_and_compactions_from_several_drivers_pass() {
     let directory = tempfile::tempdir().unwrap();
-    let settings =
-        ["load.duration=8s", "load.housekeeping.compact_every=500ms", "load.housekeeping.keep_revisions=200", "cluster.members=1", WAIVER];
-    let result = command(directory.path(), "api", &settings).run().json();
+    let settings = ["load.housekeeping.compact_every=500ms", "load.housekeeping.keep_revisions=200", "cluster.members=1", WAIVER];
+    let end = Until::Elapsed { time: "8s", because: "compactions and progress notifications come at intervals of time" };
+    let result = command(directory.path(), "api", &settings).until(end).run().json();
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
     // `RangeStream` came with etcd 3.7.
     let has_range_stream = crate::support::etcd().version.minor >= 7;
@@ -70,8 +70,9 @@ fn every_kind_of_request_and_compactions_from_several_drivers_pass() {
 #[test]
 fn drivers_share_an_open_loop_rate() {
     let directory = tempfile::tempdir().unwrap();
-    let settings = ["cluster.members=1", "load.duration=4s", "load.arrivals={constant={rate=\"30/s\"}}", "fault=[]", WAIVER];
-    let result = command(directory.path(), "kubernetes", &settings).run().json();
+    let settings = ["cluster.members=1", "load.arrivals={constant={rate=\"30/s\"}}", "fault=[]", WAIVER];
+    let end = Until::Elapsed { time: "4s", because: "the number of operations in a given time shows the rate" };
+    let result = command(directory.path(), "kubernetes", &settings).until(end).run().json();
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
     // A driver may begin late on a busy machine, and is stopped on time.
     assert!((60..=120).contains(&result["load"]["offered"].as_u64().unwrap()), "{}", result["load"]);
@@ -82,9 +83,9 @@ fn drivers_share_an_open_loop_rate() {
 fn a_stale_read_across_drivers_is_detected() {
     let directory = tempfile::tempdir().unwrap();
     let lag = r#"fault=[{at="500ms",inject.latency={on={peers="follower"},delay="300ms",for="4s"}}]"#;
-    let settings = ["load.buyers=3", "load.duration=5s", "load.workload.kv.range=100", "load.workload.kv.key_space_size=10", lag];
-    let result =
-        command(directory.path(), "kv", &settings).arg("--etcd").arg(seeded_etcd()).env("SEEDED_BUG", "range-serializable").run().json();
+    let settings = ["load.buyers=3", "load.workload.kv.range=100", "load.workload.kv.key_space_size=10", lag];
+    let run = command(directory.path(), "kv", &settings).until(Until::FaultsAreOver { operations: 100 });
+    let result = run.arg("--etcd").arg(seeded_etcd()).env("SEEDED_BUG", "range-serializable").run().json();
     let stale = &find_check(&result, "real_time")["anomalies"][0];
     assert_eq!((&result["verdict"], &stale["kind"]), (&"violation".into(), &"stale_read".into()), "{}", result["reasons"]);
     let text = explanation(&stale["worst"]);
@@ -95,8 +96,8 @@ fn a_stale_read_across_drivers_is_detected() {
 #[test]
 fn an_oversell_is_explained_by_orders_of_different_drivers() {
     let directory = tempfile::tempdir().unwrap();
-    let settings = ["cluster.members=1", "load.buyers=3", "load.duration=3s", "dataset.events=1", "dataset.ticket_types=1"];
-    let result = command(directory.path(), "naive-oversell", &settings).run().json();
+    let settings = ["cluster.members=1", "load.buyers=3", "dataset.events=1", "dataset.ticket_types=1"];
+    let result = command(directory.path(), "naive-oversell", &settings).until(Until::Operations(300)).run().json();
     let groups = find_check(&result, "conservation")["anomalies"].as_array().unwrap();
     let text = explanation(&groups.iter().find(|group| group["kind"] == "lost_update").unwrap()["first"]);
     assert!(text.contains("Driver d") && text.matches(" placed ").count() >= 2, "{text}");
@@ -125,8 +126,10 @@ fn is_order(event: &Event) -> bool {
 #[tokio::test]
 async fn a_lost_driver_does_not_withdraw_an_oversell() {
     let directory = tempfile::tempdir().unwrap();
-    let settings = ["cluster.members=1", "load.duration=3s", "dataset.stock={min=5,max=5}"];
-    let run = started(command(directory.path(), "naive-oversell", &settings), directory.path(), 200, is_order).await;
+    let settings = ["cluster.members=1", "dataset.stock={min=5,max=5}"];
+    // The loss of the driver ends the load long before it reaches this total.
+    let run = command(directory.path(), "naive-oversell", &settings).until(Until::Operations(1_000_000));
+    let run = started(run, directory.path(), 200, is_order).await;
     kill(Pid::from_raw(drivers_of(run.id())[0]), Signal::SIGKILL).unwrap();
     let result = run.finish().json();
     assert_eq!([&result["verdict"], &find_check(&result, "oversell")["verdict"]], ["violation"; 2], "{}", result["reasons"]);
@@ -137,7 +140,9 @@ async fn a_lost_driver_does_not_withdraw_an_oversell() {
 #[tokio::test]
 async fn a_lost_driver_accuses_nobody_under_every_kind_of_request() {
     let directory = tempfile::tempdir().unwrap();
-    let run = command(directory.path(), "api", &["cluster.members=1", "load.duration=4s", WAIVER]);
+    let end = Until::Elapsed { time: "4s", because: "the lost driver's leases must expire while the other drivers go on" };
+    // The minimum keeps the load going until the kill, even if the machine stalls.
+    let run = command(directory.path(), "api", &["cluster.members=1", "load.operations_min=800", WAIVER]).until(end);
     let run = started(run, directory.path(), 200, |event| matches!(event, Event::QueryClosed(_))).await;
     kill(Pid::from_raw(drivers_of(run.id())[0]), Signal::SIGKILL).unwrap();
     let result = run.finish().json();
@@ -147,8 +152,9 @@ async fn a_lost_driver_accuses_nobody_under_every_kind_of_request() {
 #[tokio::test]
 async fn a_frozen_driver_makes_an_objective_unknown_and_is_named() {
     let directory = tempfile::tempdir().unwrap();
-    let settings = ["cluster.members=1", "load.warm_up=0s", "load.duration=5s", "load.arrivals={constant={rate=30}}"];
-    let run = command(directory.path(), "kv", &settings).args(&["--objective", "put.response.max below 1s"]);
+    let settings = ["cluster.members=1", "load.warm_up=0s", "load.arrivals={constant={rate=30}}"];
+    let end = Until::Elapsed { time: "5s", because: "the driver must be frozen for two seconds of the load's schedule" };
+    let run = command(directory.path(), "kv", &settings).until(end).args(&["--objective", "put.response.max below 1s"]);
     let run = started(run, directory.path(), 5, |event| matches!(event, Event::QueryClosed(_))).await;
     let driver = Pid::from_raw(drivers_of(run.id())[0]);
     kill(driver, Signal::SIGSTOP).unwrap();
@@ -162,8 +168,9 @@ async fn a_frozen_driver_makes_an_objective_unknown_and_is_named() {
 fn a_driver_in_another_region_works_and_the_summary_states_the_coarser_check() {
     let directory = tempfile::tempdir().unwrap();
     let faults = r#"fault=[{at="1s",inject.kill={target="follower",restart_after="10ms"}}]"#;
-    let settings = ["load.buyers=6", "load.duration=3s", "load.housekeeping={compact_every='1s',keep_revisions=50}", faults];
-    let output = command(directory.path(), "quickstart", &settings).env(SKEW_VARIABLE, "2000:200:150").run();
+    let settings = ["load.buyers=6", "load.housekeeping={compact_every='1s',keep_revisions=50}", faults];
+    let run = command(directory.path(), "quickstart", &settings).until(Until::FaultsAreOver { operations: 30 });
+    let output = run.env(SKEW_VARIABLE, "2000:200:150").run();
     let result = output.expect_code(0).json();
     assert!(result["drivers"][0]["clock_error_ms"].as_f64().unwrap() >= 75.0, "{}", result["drivers"]);
     ticketcd(&["check", "run"]).current_dir(&directory).run().expect_unwrapped("a read that is stale by less than");
@@ -174,7 +181,7 @@ async fn logins_end_at_ctrl_c() {
     let directory = tempfile::tempdir().unwrap();
     // etcd needs about a minute of CPU time for these.
     let settings = ["cluster={members=1,auth=true,flags=['--bcrypt-cost=10']}", "load.buyers=900", "load.channels=900"];
-    let run = command(directory.path(), "kv", &settings).set(&["load.workload.kv={only='put'}"]);
+    let run = command(directory.path(), "kv", &settings).set(&["load.workload.kv={only='put'}"]).until(Until::Stopped);
     let run = started(run, directory.path(), 1, |event| matches!(event, Event::Connecting(progress) if progress.opened > 0)).await;
     kill(Pid::from_raw(run.id().cast_signed()), Signal::SIGINT).unwrap();
     run.finish().expect_code(130);
@@ -187,8 +194,9 @@ async fn logins_end_at_ctrl_c() {
 #[tokio::test]
 async fn a_lost_driver_makes_unknown_what_depends_on_it() {
     let directory = tempfile::tempdir().unwrap();
-    let settings = ["fault=[]", "load.buyers=30", "load.duration=6s", "load.warm_up=0s", "load.arrivals.closed.think=0s"];
-    let run = started(command(directory.path(), "quickstart", &settings), directory.path(), 30, is_order).await;
+    let settings = ["fault=[]", "load.buyers=30", "load.warm_up=0s", "load.arrivals.closed.think=0s"];
+    let end = Until::Elapsed { time: "6s", because: "the other drivers must go on after the loss, which would end a load with a total" };
+    let run = started(command(directory.path(), "quickstart", &settings).until(end), directory.path(), 30, is_order).await;
     let drivers = drivers_of(run.id());
     assert_eq!(drivers.len(), 3);
     kill(Pid::from_raw(drivers[0]), Signal::SIGKILL).unwrap();

@@ -2,13 +2,13 @@
 
 use std::fs;
 
-use crate::support::{read_json, ticketcd};
+use crate::support::{Until, read_json, ticketcd};
 
-/// The fault would last until the end of the load.
+/// The fault lasts far longer than the load may take to stop.
 const OUTAGE: &str = r#"
 name = "outage"
 cluster.members = 1
-load = { clients = 4, duration = "40s", warm_up = "0s", workload.kv = { only = "put", key_space_size = 100 } }
+load = { clients = 4, warm_up = "0s", workload.kv = { only = "put", key_space_size = 100 } }
 fault = [{ at = "3s", inject.pause = { target = "m1", for = "37s" } }]
 "#;
 
@@ -26,7 +26,8 @@ fn an_outage_stops_the_load_and_misses_the_objective() {
     for (condition, words) in [("failed_share>20%", "failed_share was"), ("outage.write.max>2500ms", "outage.write.max was at least")] {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("outage.toml"), OUTAGE).unwrap();
-        let output = ticketcd(&["run", "outage.toml", "--out", "out", "--abort-if", condition]).current_dir(directory.path()).run();
+        let run = ticketcd(&["run", "outage.toml", "--out", "out", "--abort-if", condition]).until(Until::Stopped);
+        let output = run.current_dir(directory.path()).run();
         output.expect_code(3).expect_unwrapped(words).expect_unwrapped("Stopping the load");
         let result = read_json(&directory.path().join("out/result.json"));
         assert!(result["stopped_early"] == true && result["load"]["seconds"].as_f64().unwrap() < 15.0, "{}", result["load"]);

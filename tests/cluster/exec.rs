@@ -33,6 +33,11 @@ until [ -e done ]; do sleep 0.05; done; exit "$(cat done)""#;
 /// A scenario that lasts as long as its test.
 const CALM: [&str; 6] = ["--set", "fault=[]", "--set", "load.duration=10m", "--set", "cluster.members=1"];
 
+/// The flags that pass these settings.
+fn set_flags(settings: &[String]) -> Vec<&str> {
+    settings.iter().flat_map(|setting| ["--set", setting]).collect()
+}
+
 /// A run in a directory of its own. Dropping it kills the run.
 struct Run {
     directory: TempDir,

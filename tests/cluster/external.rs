@@ -20,7 +20,7 @@ use ticketcd_testbed::testbed::{Access, Route, Testbed};
 use tokio::task::JoinHandle;
 
 use crate::member::Member;
-use crate::support::{Output, Ticketcd, eventually, local_options, read_json, start_testbed, ticketcd};
+use crate::support::{Output, Ticketcd, Until, eventually, local_options, read_json, start_testbed, ticketcd};
 
 /// The user of the runs, and a role that may use one prefix only.
 const USER: &str = "shop";
@@ -178,7 +178,6 @@ stock = { min = 20, max = 600 }
 [load]
 buyers = 24
 warm_up = "500ms"
-duration = "8s"
 [load.mix]
 purchase = 90
 search = 10
@@ -263,7 +262,9 @@ async fn tokens_that_expire_or_are_revoked_during_a_run_are_renewed_and_nothing_
             cluster.root().await.user_change_password(USER, PASSWORD).await.unwrap();
         }
     };
-    let (output, ()) = tokio::join!(ended(cluster.command(&["run", "shared.toml", "--seed", "1", "--out", "renewed"])), revoking);
+    let end = Until::Elapsed { time: "8s", because: "tokens must expire during the load" };
+    let run = cluster.command(&["run", "shared.toml", "--seed", "1", "--out", "renewed"]).until(end).set(&["load.timeout=30s"]);
+    let (output, ()) = tokio::join!(ended(run), revoking);
     output.expect_code(0);
     let result = read_json(&cluster.directory.path().join("renewed/result.json"));
     let load = &result["load"];
@@ -275,8 +276,7 @@ async fn tokens_that_expire_or_are_revoked_during_a_run_are_renewed_and_nothing_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_quota_that_others_reach_during_a_run_ends_it_with_the_reason() {
     let cluster = Cluster::start(None, "root", &["--quota-backend-bytes=134217728"]).await;
-    // On a busy machine too, the quota is reached while the load runs.
-    fs::write(cluster.directory.path().join("shared.toml"), SCENARIO.replace("8s", "60s").replace("500ms", "0s")).unwrap();
+    fs::write(cluster.directory.path().join("shared.toml"), SCENARIO.replace("500ms", "0s")).unwrap();
     let mut others = cluster.root().await;
     let mut fill = async |number: usize| others.put(format!("other/{number}"), vec![b'x'; 1 << 20], None).await.is_ok();
     // The load begins well below the size at which it is stopped.
@@ -294,7 +294,7 @@ async fn a_quota_that_others_reach_during_a_run_ends_it_with_the_reason() {
             number += 1;
         }
     };
-    let mut run = pin!(ended(cluster.command(&["run", "shared.toml", "--out", "full"])));
+    let mut run = pin!(ended(cluster.command(&["run", "shared.toml", "--out", "full"]).until(Until::Stopped)));
     let output = tokio::select! {
         refused = &mut run => refused,
         () = filling => run.await,
@@ -328,7 +328,9 @@ async fn disrupted_by_owner(disrupt: impl AsyncFnOnce(&Testbed, MemberIndex)) ->
         disrupt(&cluster.testbed, leader).await;
         leader
     };
-    let ended = tokio::join!(ended(cluster.command(&["run", "shared.toml", "--out", "disrupted"])), disrupting);
+    let end =
+        Until::Elapsed { time: "8s", because: "the outage is measured in time, and a cluster without a majority completes no operations" };
+    let ended = tokio::join!(ended(cluster.command(&["run", "shared.toml", "--out", "disrupted"]).until(end)), disrupting);
     assert!(fs::read_to_string(cluster.directory.path().join("disrupted/report.html")).unwrap().contains("Lost member"), "{}", ended.0);
     cluster.testbed.stop().await;
     ended
@@ -388,7 +390,8 @@ async fn a_member_is_started_again_after_a_hook_that_killed_it_and_then_failed()
     let cluster = Cluster::start(None, "root", &["--bcrypt-cost=4"]).await;
     let faults = FAULTS.replacen("done", "done; exit 255", 1);
     fs::write(cluster.directory.path().join("shared.toml"), format!("{SCENARIO}{faults}")).unwrap();
-    ended(cluster.command(&["run", "shared.toml", "--rate", "10", "--out", "run"])).await.expect_code(4).expect_unwrapped("could not kill");
+    let run = cluster.command(&["run", "shared.toml", "--rate", "10", "--out", "run"]).until(Until::FaultsAreOver { operations: 0 });
+    ended(run).await.expect_code(4).expect_unwrapped("could not kill");
     let starts: u32 = cluster.testbed.members().map(|member| cluster.testbed.member(member).unwrap().incarnation()).sum();
     assert_eq!(starts, 4);
     cluster.testbed.await_healthy(PATIENCE).await.unwrap();
@@ -414,7 +417,8 @@ mod alone {
 
         let over = Arc::new(AtomicBool::new(false));
         let writers = write_meanwhile(&root, &over);
-        let safe = ended(cluster.command(&["run", "shared.toml", "--seed", "1", "--out", "safe"]));
+        let end = Until::FaultsAreOver { operations: 500 };
+        let safe = ended(cluster.command(&["run", "shared.toml", "--seed", "1", "--out", "safe"]).until(end));
         let watching = async {
             let mut looks = 0;
             while !over.load(Ordering::Relaxed) {
@@ -437,10 +441,14 @@ mod alone {
 
         // An unsafe strategy on the same cluster.
         fs::write(cluster.directory.path().join("unsafe.toml"), SCENARIO).unwrap();
-        ended(cluster.command(&["run", "unsafe.toml", "--strategy", "naive", "--seed", "1", "--out", "naive"]))
-            .await
-            .expect_code(1)
-            .expect_text("oversell");
+        ended(
+            cluster
+                .command(&["run", "unsafe.toml", "--strategy", "naive", "--seed", "1", "--out", "naive"])
+                .until(Until::Operations(4_000)),
+        )
+        .await
+        .expect_code(1)
+        .expect_text("oversell");
 
         // Without a prefix it could not tell its own keys from those of others. Only a user who may read all keys gets that far.
         root.user_grant_role(USER, "root").await.unwrap();

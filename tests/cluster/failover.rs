@@ -23,7 +23,7 @@ use ticketcd_report::failure_causes::FailureCause;
 use ticketcd_report::objectives::ObjectiveOutcome;
 use tokio::io::AsyncWriteExt as _;
 
-use crate::support::{eventually, ticketcd};
+use crate::support::{Until, eventually, ticketcd};
 
 const CLIENTS: u64 = 12;
 
@@ -45,7 +45,7 @@ impl Run {
         let common =
             ["load.members=failover", "load.workload.kv={put=50,range=50,txn=0,key_space_size=100}", "load.arrivals.closed.think=10ms"];
         let command = ticketcd(&["run", "kv", "--verbose", "--seed", "1", "--out"]).arg(&out);
-        let output = command.set(&common).set(&[&buyers, "load.ends_with_faults=true", "load.duration=120s"]).set(settings).run();
+        let output = command.until(Until::FaultsAreOver { operations: 100 }).set(&common).set(&[&buyers]).set(settings).run();
         output.expect_code(exit_code);
         let result = serde_json::from_slice(&std::fs::read(RunDir::new(&out).result()).unwrap()).unwrap();
         let (calls, sampled) = calls_and_samples(&out);

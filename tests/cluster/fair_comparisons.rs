@@ -10,23 +10,24 @@ use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 
-use crate::support::{Output, read_json, ticketcd};
+use crate::support::{Output, Until, read_json, ticketcd};
 
-fn run(directory: &Path, scenario: &str, flags: &[&str]) -> Output {
+fn run(directory: &Path, scenario: &str, end: Until<'_>, flags: &[&str]) -> Output {
     fs::write(directory.join("mine.toml"), format!("name = \"mine\"\n{scenario}")).unwrap();
-    ticketcd(&["run", "mine.toml", "--out", "out"]).args(flags).current_dir(directory).run()
+    ticketcd(&["run", "mine.toml", "--out", "out"]).until(end).args(flags).current_dir(directory).run()
 }
 
 /// Each operation holds a lock for 300 ms, so four clients wait 1.2 s for their turn on any machine.
-const SLOW_LOCK: &str = "cluster.members = 1\n[load]\nclients = 4\nwarm_up = \"0s\"\nduration = \"1s\"\n\
+const SLOW_LOCK: &str = "cluster.members = 1\n[load]\nclients = 4\nwarm_up = \"0s\"\n\
                          workload.coordination = { election = 0, names = 1, hold = \"300ms\", lease_ttl = \"60s\" }\n";
 
 #[test]
 fn a_single_run_keeps_its_duration_and_says_that_it_was_too_short() {
     let directory = tempfile::tempdir().unwrap();
     // Even with a stall of the machine, the first operation ends within the load, and the load within three response times.
-    let scenario = SLOW_LOCK.replace("clients = 4", "clients = 1").replace("\"1s\"", "\"4500ms\"").replace("300ms", "2500ms");
-    run(directory.path(), &scenario, &[]).expect_code(0).expect_unwrapped("Unsettled the load lasted less than three response times");
+    let scenario = SLOW_LOCK.replace("clients = 4", "clients = 1").replace("300ms", "2500ms");
+    let end = Until::Elapsed { time: "4500ms", because: "the test is about a duration of less than three response times" };
+    run(directory.path(), &scenario, end, &[]).expect_code(0).expect_unwrapped("Unsettled the load lasted less than three response times");
     let result: Value = read_json(&directory.path().join("out/result.json"));
     assert!(result["load"]["seconds"].as_f64().unwrap() < 7.5, "{}", result["load"]);
 }
@@ -34,7 +35,8 @@ fn a_single_run_keeps_its_duration_and_says_that_it_was_too_short() {
 #[test]
 fn a_comparison_waits_for_a_steady_state_and_counts_the_grants() {
     let directory = tempfile::tempdir().unwrap();
-    run(directory.path(), SLOW_LOCK, &["--vary", "clients=1,4"]).expect_code(0).expect_unwrapped("grant rate");
+    let end = Until::Elapsed { time: "1s", because: "the comparison must extend a duration that is too short for a steady state" };
+    run(directory.path(), SLOW_LOCK, end, &["--vary", "clients=1,4"]).expect_code(0).expect_unwrapped("grant rate");
     let matrix: Value = read_json(&directory.path().join("out/matrix.json"));
     let row = &matrix["rows"][1];
     assert!(row["steady_state"] == "reached" && row["operations"].as_u64().unwrap() >= 9, "{row}");
@@ -47,9 +49,8 @@ fn a_comparison_waits_for_a_steady_state_and_counts_the_grants() {
 #[test]
 fn the_leader_is_placed_before_the_load_and_clients_stay_on_their_members() {
     let directory = tempfile::tempdir().unwrap();
-    let scenario = "cluster.election_timeout = \"3s\"\n[load]\nworkload.kv = {}\nclients = 6\nwarm_up = \"0s\"\nduration = \"1s\"\n\
-                    timeout = \"30s\"\ntotal = 30\nonly_members = [\"m1\", \"m3\"]\n";
-    run(directory.path(), scenario, &["--vary", "cluster.leader=m2,m3", "--duration", "30s"]).expect_code(0);
+    let scenario = "cluster.election_timeout = \"3s\"\n[load]\nworkload.kv = {}\nclients = 6\nonly_members = [\"m1\", \"m3\"]\n";
+    run(directory.path(), scenario, Until::Operations(30), &["--vary", "cluster.leader=m2,m3"]).expect_code(0);
     for leader in ["m2", "m3"] {
         let out = directory.path().join(format!("out/leader-{leader}"));
         let log = fs::read_to_string(out.join(format!("members/{leader}.log"))).unwrap();
@@ -78,8 +79,8 @@ fn members_that_do_not_exist_are_rejected() {
 fn batched_talks_to_the_leader_in_every_variant_and_the_answer_says_so() {
     let directory = tempfile::tempdir().unwrap();
     let scenario = "cluster.election_timeout = \"3s\"\ndataset = { users = 10, events = 1, ticket_types = 1, stock = 1000 }\n\
-                    load = { buyers = 1, strategy = \"batched\", warm_up = \"0s\", total = 10, timeout = \"30s\", duration = \"30s\" }\n";
-    let output = run(directory.path(), scenario, &["--vary", "peer-round-trip=0ms,40ms"]);
+                    load = { buyers = 1, strategy = \"batched\" }\n";
+    let output = run(directory.path(), scenario, Until::Operations(10), &["--vary", "peer-round-trip=0ms,40ms"]);
     output.expect_code(0).expect_unwrapped("The clients talked to the leader");
     let matrix: Value = read_json(&directory.path().join("out/matrix.json"));
     assert!(matrix["rows"].as_array().unwrap().iter().all(|row| row["leader_share"] == 1.0), "{matrix:#}");

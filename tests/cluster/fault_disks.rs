@@ -15,7 +15,7 @@ use ticketcd_testbed::testbed::{Disk, DiskState, Loss, NameOrder, Refusal, Route
 use tokio_util::sync::CancellationToken;
 
 use crate::fault::{Bench, FOR_EVER, M2, PATIENCE, put};
-use crate::support::{Prerequisite, eventually, require, ticketcd, ticketcd_via};
+use crate::support::{Prerequisite, Until, eventually, require, ticketcd, ticketcd_via};
 
 #[test]
 fn a_disk_keeps_what_was_synced_and_loses_the_rest() {
@@ -206,13 +206,14 @@ fn a_cluster_that_never_syncs_fails_after_a_power_cut() {
     const SCENARIO: &str = r#"
         name = "no-fsync"
         cluster.flags = ["--unsafe-no-fsync"]
-        load = { buyers = 8, warm_up = "0s", duration = "5s", timeout = "1s", workload.kv = {} }
+        load = { buyers = 8, warm_up = "0s", timeout = "1s", workload.kv = {} }
         fault = [{ at = "1s", inject.power_loss = { target = "all", restart_after = "100ms" } }]
     "#;
     require(Prerequisite::Fuse);
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("no-fsync.toml"), SCENARIO).unwrap();
-    ticketcd(&["run", "no-fsync.toml", "--seed", "1", "--fail-fast"]).current_dir(directory.path()).run().expect_code(1);
+    let run = ticketcd(&["run", "no-fsync.toml", "--seed", "1", "--fail-fast"]).until(Until::FaultsAreOver { operations: 100 });
+    run.current_dir(directory.path()).run().expect_code(1);
 }
 
 #[test]
@@ -223,7 +224,11 @@ fn faults_of_disks_are_left_out_where_the_device_opens_and_a_mount_is_forbidden(
     let without_capability = ["setpriv", "--no-new-privs", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin"];
     let directory = tempfile::tempdir().unwrap();
     ticketcd_via(&without_capability, &["run", "kv"])
-        .set(&[r#"fault=[{at="1s",inject.power_loss={target="m1",restart_after="1s"}}]"#, "cluster.members=1", "load.duration=3s"])
+        .set(&[r#"fault=[{at="1s",inject.power_loss={target="m1",restart_after="1s"}}]"#, "cluster.members=1", "load.operations_min=20"])
+        .until(Until::Elapsed {
+            time: "3s",
+            because: "a load with a total may have no fault, and a fault that is skipped cannot end the load",
+        })
         .arg("--skip-unavailable-faults")
         .current_dir(directory.path())
         .run()

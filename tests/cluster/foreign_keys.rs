@@ -16,7 +16,7 @@ use ticketcd_shop::dataset::{Dataset, DatasetError, RETRY_TIMEOUT, Target, clean
 use tokio_util::sync::CancellationToken;
 
 use crate::member::{Member, TIMEOUT};
-use crate::support::{Output, Running, Ticketcd, eventually, read_json, ticketcd};
+use crate::support::{Output, Running, Ticketcd, Until, eventually, read_json, ticketcd};
 
 /// Keys of other applications, whose names or values resemble ours.
 const LOOKALIKES: [(&str, &str); 12] = [
@@ -64,10 +64,10 @@ impl Cluster {
 
     /// Starts a long run, and waits until it has written a key whose name begins with `awaited`.
     async fn start_run(&self, prefix: &str, settings: &[&str], awaited: &str) -> Running {
-        let scenario = "name = 'guest'\nload = { warm_up = '0s', duration = '60s', buyers = 4 }\n";
+        let scenario = "name = 'guest'\nload = { warm_up = '0s', buyers = 4 }\n";
         std::fs::write(self.member.directory().join("small.toml"), scenario).unwrap();
         let run = self.command(&["run", "small.toml", "--rate", "100", "--out", &format!("runs/{prefix}")], prefix).set(settings);
-        let run = run.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let run = run.until(Until::Stopped).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let awaited = format!("{prefix}{awaited}");
         eventually(&format!("the run writes {awaited}"), async || !self.read(&awaited).await.is_empty()).await;
         run

@@ -12,7 +12,7 @@ use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use serde_json::Value;
 
-use crate::support::{Output, read_json, ticketcd};
+use crate::support::{Output, Until, read_json, ticketcd};
 
 /// Scripts that respond to every order with a conflict. Only bash runs the second.
 const PYTHON: &str = "import sys\nfor _ in sys.stdin:\n    print('{\"conflict\": true}', flush=True)\n";
@@ -65,9 +65,8 @@ fn write(folder: &Path, files: &[Zipped<'_>]) {
 
 fn grade(directory: &Path, export: &str) -> Output {
     ticketcd(&["grade", export, "--seeds", "1", "--out", "out"])
-        .set(&["load.duration=1s", "load.buyers=1", "load.strategy.command.timeout=30s"])
-        // A pause of the machine must not end the load before its first order.
-        .set(&["load.operations_min=1"])
+        .until(Until::Operations(10))
+        .set(&["load.buyers=1", "load.strategy.command.timeout=30s"])
         .set(&["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "dataset.users=5"])
         .current_dir(directory)
         .env("COLUMNS", "400")

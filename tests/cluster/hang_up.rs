@@ -13,7 +13,7 @@ use nix::unistd::Pid;
 use tokio::process::Child;
 
 use crate::fixtures::hooked::{HookedCluster, PATIENCE};
-use crate::support::{eventually, read_json};
+use crate::support::{Until, eventually, read_json};
 
 /// Sends SIGHUP to the process group of a run until it has ended, so that one arrives in each of its phases. Returns the exit code.
 async fn hang_up_until_it_ends(run: &mut Child) -> Option<i32> {
@@ -60,7 +60,8 @@ async fn a_closed_terminal_heals_the_members_and_removes_the_keys() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_under_nohup_goes_on_to_its_end() {
     let cluster = HookedCluster::start(1).await;
-    let mut run = cluster.run_via(&["setsid", "nohup"], &[]).stdout(Stdio::null()).stderr(Stdio::null()).into_tokio().spawn().unwrap();
+    let run = cluster.run_via(&["setsid", "nohup"], &[]).until(Until::Operations(300));
+    let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).into_tokio().spawn().unwrap();
     eventually("the run has begun", async || cluster.path("run/run.json").exists()).await;
     assert_eq!(hang_up_until_it_ends(&mut run).await, Some(0), "{}", cluster.read("run/summary.md"));
     assert_eq!(cluster.keys_of_runs().await, 0);

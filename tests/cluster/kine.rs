@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use ticketcd_client::etcd::{Endpoint, Security};
 use tokio::process::{Child, Command};
 
-use crate::support::{Output, Prerequisite, eventually, read_json, require, ticketcd};
+use crate::support::{Output, Prerequisite, Ticketcd, Until, eventually, read_json, require, ticketcd};
 
 /// How long a command may take at the very most: a child that hangs fails the test.
 const PATIENCE: Duration = Duration::from_secs(240);
@@ -64,12 +64,15 @@ impl Kine {
     }
 
     async fn run_at(&self, endpoints: &str, arguments: &[&str]) -> Output {
-        ticketcd(arguments)
-            .args(&["--endpoints", endpoints])
-            .current_dir(self.directory.path())
-            .stdin(Stdio::null())
-            .run_within(PATIENCE)
-            .await
+        self.command(endpoints, arguments).run_within(PATIENCE).await
+    }
+
+    async fn run_until(&self, end: Until<'_>, arguments: &[&str]) -> Output {
+        self.command(&self.url, arguments).until(end).run_within(PATIENCE).await
+    }
+
+    fn command(&self, endpoints: &str, arguments: &[&str]) -> Ticketcd {
+        ticketcd(arguments).args(&["--endpoints", endpoints]).current_dir(self.directory.path()).stdin(Stdio::null())
     }
 
     fn text(&self, file: &str) -> String {
@@ -103,8 +106,9 @@ fn anomalies(result: &Value) -> BTreeSet<String> {
 async fn kine_gets_a_verdict_that_names_what_was_not_checked_and_is_left_clean() {
     let kine = Kine::start(&[]).await;
     let (_, before) = kine.content().await;
-    let run = ["run", "kubernetes", "--skip-unavailable-faults", "--set", "load.duration=6s", "--out", "run"];
-    let output = kine.run(&[&run[..], &WITHOUT_CANCELLATIONS, &["--set", "load.workload.kubernetes.watch=3"]].concat()).await;
+    let run = ["run", "kubernetes", "--skip-unavailable-faults", "--out", "run"];
+    let arguments = [&run[..], &WITHOUT_CANCELLATIONS, &["--set", "load.workload.kubernetes.watch=3"]].concat();
+    let output = kine.run_until(Until::Operations(1_500), &arguments).await;
     output.expect_code(0);
     assert_eq!(kine.content().await.1, before);
 
@@ -169,9 +173,10 @@ async fn capacity_measures_the_store_and_leaves_it_clean() {
     let kine = Kine::start(&[]).await;
     let (_, before) = kine.content().await;
     let capacity = ["capacity", "kubernetes", "--objective", "update.response.p50 below 5s", "--out", "run"];
-    let short = ["--set", "load.duration=12s", "--set", "load.arrivals.search.step=1s"];
+    let short = ["--set", "load.arrivals.search.step=1s"];
     let small = ["--set", "load.buyers=32", "--set", "load.workload.kubernetes.objects=100"];
-    let output = kine.run(&[&capacity[..], &short, &small, &WITHOUT_CANCELLATIONS].concat()).await;
+    let end = Until::Elapsed { time: "12s", because: "a search measures rates in steps of time" };
+    let output = kine.run_until(end, &[&capacity[..], &short, &small, &WITHOUT_CANCELLATIONS].concat()).await;
     let result = kine.json("run/result.json");
     // Whether a rate is sustained in so short a search is up to the machine.
     output.expect_code(if result["capacity"]["per_second"].is_null() { 3 } else { 0 });
@@ -185,10 +190,11 @@ async fn a_guarded_deletion_that_succeeds_on_a_key_that_is_gone_is_a_violation()
     let kine = Kine::start(&["--compact-min-retain", "0"]).await;
     let run = ["run", "verify-kubernetes", "--allow", "compact", "--set", "load.housekeeping={compact_every=\"200ms\",keep_revisions=1}"];
     // It needs a compaction between two deletions of one object, which a short load on a busy machine may not reach.
-    for seconds in [4, 12, 40] {
-        let (out, duration) = (format!("run-{seconds}"), format!("load.duration={seconds}s"));
-        let deleting = ["--set", "load.workload.kubernetes={objects=120,create=30,delete=40,watch=0}", "--set", &duration, "--out", &out];
-        let output = kine.run(&[&run[..], &deleting].concat()).await;
+    for time in ["4s", "12s", "40s"] {
+        let end = Until::Elapsed { time, because: "compactions come at intervals of time" };
+        let out = format!("run-{time}");
+        let deleting = ["--set", "load.workload.kubernetes={objects=120,create=30,delete=40,watch=0}", "--out", &out];
+        let output = kine.run_until(end, &[&run[..], &deleting].concat()).await;
         if anomalies(&kine.json(&format!("{out}/result.json"))).contains("branch guard_ignored") {
             output.expect_code(1);
             return;
@@ -218,10 +224,13 @@ async fn keys_that_were_kept_are_removed_by_dataset_clean() {
     let kine = Kine::start(&[]).await;
     let (_, before) = kine.content().await;
     // More than a page of keys.
-    let small = ["--set", "load.duration=1s", "--set", "load.workload.kubernetes={objects=1100,object_size=16,watch=0}"];
-    kine.run(&[&["run", "verify-kubernetes", "--prefix", "kept/", "--keep-data", "--out", "run"][..], &small].concat())
-        .await
-        .expect_code(0);
+    let small = ["--set", "load.workload.kubernetes={objects=1100,object_size=16,watch=0}"];
+    kine.run_until(
+        Until::Operations(1_000),
+        &[&["run", "verify-kubernetes", "--prefix", "kept/", "--keep-data", "--out", "run"][..], &small].concat(),
+    )
+    .await
+    .expect_code(0);
     let (_, kept) = kine.content().await;
     let (ours, others): (Vec<_>, Vec<_>) = kept.into_iter().partition(|(key, _)| key.starts_with("kept/"));
     assert!(ours.len() > 1_000 && others == before, "{others:?}");
@@ -247,9 +256,9 @@ async fn endpoints_of_two_stores_are_refused() {
 #[tokio::test]
 async fn a_load_that_writes_a_lot_is_not_held_back() {
     let kine = Kine::start(&[]).await;
-    let run = ticketcd(&["run", "kubernetes", "--endpoints", &kine.url, "--total", "200", "--duration", "120s", "--out", "large"]);
+    let run = ticketcd(&["run", "kubernetes", "--endpoints", &kine.url, "--out", "large"]).until(Until::Operations(200));
     let workload = "load.workload.kubernetes={objects=20,object_size=200000,update=1,create=0,delete=0,event=0,get=0,list=0,watch=0}";
-    let run = run.args(&["--clients", "4", "--no-faults", "--skip-unavailable-faults"]).set(&[workload, "load.warm_up='0s'"]);
+    let run = run.args(&["--clients", "4", "--skip-unavailable-faults"]).set(&[workload]);
     let output =
         run.current_dir(kine.directory.path()).env("TICKETCD_CACHE", kine.directory.path().join("cache")).run_within(PATIENCE).await;
     assert!(matches!(output.code, Some(0 | 2)), "{output}");

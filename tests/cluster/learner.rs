@@ -13,7 +13,7 @@ use ticketcd_testbed::net::{LinkTable, Proxy, ProxyOptions, Side};
 use ticketcd_testbed::testbed::{Route, local};
 use tokio::process::{Child, Command};
 
-use crate::support::{etcd_binary, eventually, local_options, ticketcd};
+use crate::support::{Until, etcd_binary, eventually, local_options, ticketcd};
 
 const VOTER: MemberIndex = MemberIndex(0);
 const LEARNER: MemberIndex = MemberIndex(1);
@@ -103,9 +103,9 @@ async fn a_learner_among_the_endpoints_is_named_and_nothing_is_written() {
         assert_eq!(client.get("key", None).await.unwrap().header().unwrap().revision(), before);
         assert!(!directory.path().join("refused").exists());
         if !auth {
-            let run = ticketcd(&["run", "kv", "--duration", "1s", "--clients", "2", "--endpoints", &voter]).current_dir(directory.path());
+            let run = ticketcd(&["run", "kv", "--clients", "2", "--endpoints", &voter]).current_dir(directory.path());
             let named = format!("The member \"learner\" ({}) was left out and not checked, because it is a learner.", learner.url);
-            run.set(&["load.warm_up='0s'"]).run_async().await.expect_code(0).expect_unwrapped(&named);
+            run.until(Until::Operations(100)).run_async().await.expect_code(0).expect_unwrapped(&named);
         }
         testbed.stop().await;
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use itertools::Itertools as _;
 
-use crate::support::{Prerequisite, require, ticketcd};
+use crate::support::{Prerequisite, Until, require, ticketcd};
 
 /// Follows the "Try …" of a failed run. The new run must pass, with the same scenario except for the text `before`, which becomes `after`.
 fn follow_advice(failed: &Path, before: &str, after: &str) -> String {
@@ -42,17 +42,11 @@ fn the_lock_expires_and_oversells_and_the_fence_withstands_the_same_stall() {
 #[test]
 #[ignore = "extended"]
 fn the_advice_on_blind_retries_and_on_split_transactions_works() {
-    for (scenario, settings, before, after) in [
-        ("lesson-retry", &[][..], "blind", "same-guard"),
-        (
-            "lesson-oversell",
-            &["load.strategy=two-step", "load.buyers=4", "load.duration=1s", "load.operations_min=20"],
-            "two-step",
-            "optimistic",
-        ),
-    ] {
+    let retry = ticketcd(&["run", "lesson-retry"]);
+    let split = ticketcd(&["run", "lesson-oversell"]).set(&["load.strategy=two-step", "load.buyers=4"]).until(Until::Operations(200));
+    for (run, before, after) in [(retry, "blind", "same-guard"), (split, "two-step", "optimistic")] {
         let directory = tempfile::tempdir().unwrap();
-        ticketcd(&["run", scenario, "--set", "cluster.members=1", "--out"]).arg(directory.path()).set(settings).run().expect_code(1);
+        run.set(&["cluster.members=1"]).arg("--out").arg(directory.path()).run().expect_code(1);
         follow_advice(directory.path(), before, after);
     }
 }
@@ -137,7 +131,8 @@ fn scripts_are_ranked_by_what_they_did_and_none_stays_behind() {
     let output = ticketcd(&["grade", "--seeds", "1", "--out"])
         .arg(&out)
         .arg(&scripts)
-        .set(&["load.duration=3s", "load.buyers=3", "dataset.events=1", "cluster.members=1"])
+        .until(Until::Elapsed { time: "3s", because: "the script that hangs would need its whole timeout for each operation" })
+        .set(&["load.buyers=3", "dataset.events=1", "cluster.members=1"])
         .set(&patient)
         .run();
     let text = &output.expect_code(0).stdout;

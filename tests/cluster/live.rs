@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::thread::JoinHandle;
 
 use crate::browser::OpenPage;
-use crate::support::{Running, chromium, read_json, ticketcd, ticketcd_binary};
+use crate::support::{Running, Ticketcd, Until, chromium, read_json, ticketcd, ticketcd_binary};
 
 /// A projector.
 pub const SIZE: (u32, u32) = (1280, 720);
@@ -25,8 +25,16 @@ pub struct Run {
 
 impl Run {
     pub fn start(arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
+        Self::spawn(ticketcd(&arguments[..1]), &arguments[1..], out, token)
+    }
+
+    fn start_until(end: Until<'_>, arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
+        Self::spawn(ticketcd(&arguments[..1]).until(end), &arguments[1..], out, token)
+    }
+
+    fn spawn(command: Ticketcd, arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
         // Flags come before the `--` of `exec`.
-        let command = ticketcd(&[arguments[0], "--live=0", "--out"]).arg(out).args(&arguments[1..]);
+        let command = command.args(&["--live=0", "--out"]).arg(out).args(arguments);
         let token = token.map(|token| ("TICKETCD_LIVE_TOKEN", token));
         let mut process = command.envs(token.as_slice()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
         let mut log = BufReader::new(process.stderr.take().unwrap());
@@ -88,9 +96,8 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
     let chromium = chromium();
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run");
-    // Far longer than it takes to look: it is interrupted.
-    let arguments = ["run", "quickstart", "--seed", "1", "--set", "fault=[]", "--set", "load.duration=5m"];
-    let run = Run::start(&arguments, &out, None);
+    let arguments = ["run", "quickstart", "--seed", "1", "--set", "fault=[]"];
+    let run = Run::start_until(Until::Stopped, &arguments, &out, None);
     let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
     let sold = "Number(document.getElementById('sold').textContent.replaceAll(',', ''))";
     page.wait_for(&format!("{sold} > 0"));
@@ -140,7 +147,7 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
 #[ignore = "extended"]
 fn the_buttons_inject_faults_into_the_load_of_a_program_and_of_drivers() {
     let chromium = chromium();
-    let calm = ["--set", "fault=[]", "--set", "load.duration=5m"];
+    let calm = ["--set", "fault=[]"];
     let program = ticketcd_binary();
     // It reads until it is stopped.
     let reading = [program.to_str().unwrap(), "query", "search", "--type", "concert", "--endpoints", "{endpoints}"];
@@ -150,7 +157,7 @@ fn the_buttons_inject_faults_into_the_load_of_a_program_and_of_drivers() {
     for (name, arguments) in [("exec", exec), ("drivers", drivers)] {
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path().join("run");
-        let run = Run::start(&arguments, &out, None);
+        let run = Run::start_until(Until::Stopped, &arguments, &out, None);
         let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
         page.wait_for("document.getElementById('kill-m2')?.disabled === false");
         page.evaluate("document.getElementById('kill-m2').click()");
@@ -167,8 +174,10 @@ fn the_buttons_inject_faults_into_the_load_of_a_program_and_of_drivers() {
 #[test]
 fn a_page_is_for_this_machine_or_for_who_knows_the_token() {
     let directory = tempfile::tempdir().unwrap();
-    let short = ["run", "quickstart", "--seed", "1", "--set", "fault=[]", "--set", "objective=[]", "--set", "load.duration=3s"];
-    let run = Run::start(&short, &directory.path().join("open"), None);
+    let short = ["run", "quickstart", "--seed", "1", "--set", "objective=[]"];
+    // The test's few requests take far less time than these operations.
+    let end = Until::Operations(1_500);
+    let run = Run::start_until(end, &short, &directory.path().join("open"), None);
     assert_eq!(run.request("GET /picture", None).0, 200);
     let (status, figures) = run.request("GET /metrics", None);
     assert!(status == 200 && figures.contains("\nticketcd_orders_total{outcome=\"sold\"} "), "{figures}");
@@ -180,7 +189,7 @@ fn a_page_is_for_this_machine_or_for_who_knows_the_token() {
     // Nobody looks at the page any more: it is not waited for.
     run.end(0);
 
-    let run = Run::start(&short, &directory.path().join("guarded"), Some("correct-horse"));
+    let run = Run::start_until(end, &short, &directory.path().join("guarded"), Some("correct-horse"));
     assert!(run.url.ends_with("/?token=correct-horse"), "{}", run.url);
     assert_eq!(run.request("GET /picture", None).0, 403);
     assert_eq!(run.request("GET /picture?token=wrong", None).0, 403);

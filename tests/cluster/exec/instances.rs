@@ -8,8 +8,8 @@ use ticketcd_history::event::Event;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 
-use super::{CALM, Ended, Run};
-use crate::support::go_build_in;
+use super::{CALM, Ended, Run, set_flags};
+use crate::support::{Until, go_build_in};
 
 /// Runs `docs/examples/service-go`.
 fn service(arguments: &[&str], roles: &[&str]) -> Ended {
@@ -71,9 +71,11 @@ fn an_instance_that_exits_is_started_again_only_with_restart() {
     let script = r#"curl -sf --noproxy '*' "$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"YQ=="}' >/dev/null
         [ -e first ] || { touch first; exit 3; }
         touch second; exec sleep 600"#;
+    let end =
+        Until::Elapsed { time: "5s", because: "the restarted program never exits, and a program's load cannot end by count" }.settings();
     for (restart, code) in [(true, 0), (false, 7)] {
         let setting = format!("program.restart={restart}");
-        let arguments = [&CALM[..], &["--set", "load.duration=5s", "--set", &setting, "--instances", "1"]].concat();
+        let arguments = [&CALM[..], &set_flags(&end), &["--set", &setting, "--instances", "1"]].concat();
         let ended = Run::start(&arguments, &["sh", "-c", script]).wait();
         assert_eq!((ended.code, ended.run.path("second").exists()), (Some(code), restart));
     }

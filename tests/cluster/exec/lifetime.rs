@@ -5,8 +5,8 @@ use nix::unistd::Pid;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_report::RunVerdict;
 
-use super::{CALM, Given, Run};
-use crate::support::{eventually, is_alive, ticketcd, unwrapped};
+use super::{CALM, Given, Run, set_flags};
+use crate::support::{Until, eventually, is_alive, ticketcd, unwrapped};
 
 /// A run whose load has begun.
 async fn begun(arguments: &[&str], before: &str) -> (Run, Given) {
@@ -87,8 +87,9 @@ async fn at_the_end_of_the_load_a_program_is_stopped_and_then_killed() {
         ("program.must_exit=true", "", 7, "sh had to exit by itself"),
         ("program.stop_timeout=200ms", "trap '' TERM", 7, "sh did not exit after SIGTERM at the end of the load, and was killed"),
     ];
+    let end = Until::Elapsed { time: "3s", because: "the test is about what happens to a program when its time is up" }.settings();
     for (setting, before, code, sentence) in cases {
-        let (run, given) = begun(&["--set", "load.duration=3s", "--set", setting], before).await;
+        let (run, given) = begun(&[set_flags(&end), vec!["--set", setting]].concat(), before).await;
         let ended = run.end().await;
         assert!(ended.code == Some(code) && ended.summary.contains(sentence), "{setting}");
         assert!(!given.processes.into_iter().any(is_alive));

@@ -17,8 +17,8 @@ use ticketcd_proxy::{Options, Ports, Proxy};
 use ticketcd_testbed::testbed::Route;
 use tokio::time::timeout;
 
-use super::{Ended, Run};
-use crate::support::{start_testbed, ticketcd_binary};
+use super::{Ended, Run, set_flags};
+use crate::support::{Until, start_testbed, ticketcd_binary};
 
 const SECRET: &str = "s3cr3t";
 
@@ -204,9 +204,11 @@ fn every_kind_of_request_passes_the_checks_under_faults() {
     let kill = r#"fault=[{at="3s",inject.kill={target="leader",restart_after="1s"}}]"#;
     let ticketcd = ticketcd_binary();
     // Its own verdict may be unknown: it does not know of the fault.
-    let api = r#""$0" run api --endpoints {endpoints} --allow compact --set cluster.flags=[] --set load.duration=10s; [ $? -ne 1 ]"#;
+    let api = r#""$0" run api --endpoints {endpoints} --allow compact --set cluster.flags=[] "$@"; [ $? -ne 1 ]"#;
+    let end = Until::Elapsed { time: "10s", because: "the inner run must outlast a fault that only the outer run knows of" }.settings();
     let arguments = ["--set", flags, "--set", kill, "--set", "load.duration=5m", "--set", "program.begins_with_key=ticketcd/"];
-    let ended = Run::start(&arguments, &["sh", "-c", api, ticketcd.to_str().unwrap()]).wait();
+    let program = [vec!["sh", "-c", api, ticketcd.to_str().unwrap()], set_flags(&end)].concat();
+    let ended = Run::start(&arguments, &program).wait();
     assert_eq!(ended.code, Some(0));
     let evidence = [
         ("branch", "compares"),

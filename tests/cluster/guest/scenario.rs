@@ -2,12 +2,19 @@
 
 use super::cluster::Cluster;
 use super::plan::{Fault, FaultKind, Run, Workload};
+use crate::support::Until;
 
 const FAULT_SECONDS: u64 = 2;
 
-pub fn text(run: Run, fault: Option<Fault>, cluster: &Cluster) -> String {
+/// The values for `--set` that end the load.
+pub fn end_of_load(fault: Option<Fault>) -> Vec<String> {
     let seconds = fault.map_or(3, |fault| fault.at_seconds + FAULT_SECONDS + 1);
-    let mut lines = vec!["name = 'guest'".to_owned(), "load.warm_up = '0s'".to_owned(), format!("load.duration = '{seconds}s'")];
+    let because = "a plan times its signal and its freeze by the clock, and its fault may be skipped";
+    Until::Elapsed { time: &format!("{seconds}s"), because }.settings()
+}
+
+pub fn text(run: Run, fault: Option<Fault>, cluster: &Cluster) -> String {
+    let mut lines = vec!["name = 'guest'".to_owned(), "load.warm_up = '0s'".to_owned()];
     lines.extend(settings(run.workload).iter().map(|&setting| setting.to_owned()));
     if let Workload::Shop { strategy } = run.workload {
         lines.push(format!("load.strategy = '{strategy}'"));

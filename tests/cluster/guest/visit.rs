@@ -165,6 +165,9 @@ impl Visit {
         let fault = run.fault.filter(|_| number == 0);
         fs::write(self.cluster.directory().join(format!("{name}.toml")), scenario::text(run, fault, &self.cluster)).unwrap();
         let mut words = format!("run {name}.toml --out {name} --seed {}", self.plan.seed);
+        for setting in scenario::end_of_load(fault) {
+            words.push_str(&format!(" --set {setting}"));
+        }
         if fault.is_some_and(|fault| fault.may_be_skipped) {
             words.push_str(" --skip-unavailable-faults");
         }
