@@ -150,7 +150,7 @@ async fn await_all_healthy(context: &RunContext<'_>) -> Result<(), NotAtRest> {
 async fn probe(context: &RunContext<'_>) {
     let has_exited = || context.testbed.members().any(|member| context.testbed.member(member).is_ok_and(|member| !member.is_running()));
     let is_stopped = || context.is_hurried() || has_exited();
-    if is_stopped() || worth_waiting(context, await_all_healthy(context)).await.is_err() {
+    if is_stopped() || wait_or_give_up(context, await_all_healthy(context)).await.is_err() {
         return;
     }
     // The probe compacts as little as possible, so that the audit still has the history to compare.
@@ -179,13 +179,13 @@ async fn make_room(context: &RunContext<'_>) -> Result<bool, NotAtRest> {
         }
         Ok::<_, NotAtRest>(is_full)
     };
-    worth_waiting(context, recovered).await
+    wait_or_give_up(context, recovered).await
 }
 
 /// Restores the stock to the tickets, even while a member is down.
 async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<(), NotAtRest> {
     // If the cluster stays unhealthy, the next step reports that.
-    let _ = worth_waiting(context, await_all_healthy(context)).await;
+    let _ = wait_or_give_up(context, await_all_healthy(context)).await;
     let mut caller = context.caller(SETTLE_TIMEOUT);
     if let Some(member) = context.testbed.members().find(|member| !context.direct[member.index()].is_lost()) {
         caller.move_to(member);
@@ -200,26 +200,34 @@ async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<()
     settled
 }
 
-/// Waits until every member is healthy and has applied every write, and until the collectors have delivered them.
+/// Brings the cluster to rest before the audit. Waits until every member is healthy and has applied every write, and until the collectors
+/// have delivered those writes. Then closes the load's watches.
 ///
 /// # Errors
 /// Why the cluster is not at rest.
 async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
-    worth_waiting(context, await_all_healthy(context)).await?;
+    wait_or_give_up(context, await_all_healthy(context)).await?;
+
+    // The barrier writes through each member and waits until all members have applied those writes, and so every earlier write too.
     let setup = context.setup;
-    let write = || worth_waiting(context, barrier(&context.direct, &context.sink, &setup.keys, &setup.info.run_tag, HEALTH_TIMEOUT));
-    let mut written = write().await;
+    let write_barrier = || barrier(&context.direct, &context.sink, &setup.keys, &setup.info.run_tag, HEALTH_TIMEOUT);
+    let mut barrier_result = wait_or_give_up(context, write_barrier()).await;
     // The barrier itself may be the write that reaches the quota.
-    if written.is_err() && make_room(context).await? {
-        written = write().await;
+    if barrier_result.is_err() && make_room(context).await? {
+        barrier_result = wait_or_give_up(context, write_barrier()).await;
     }
-    let revision = written?;
-    let names = |members: Vec<MemberIndex>| members.iter().map(|member| member.name()).join(", ");
-    let late = |members| format!("revision {revision} was not delivered by {}", names(members));
-    let delivered = async { context.collectors.await_revision(revision, DELIVERY_TIMEOUT).await.map_err(late) };
-    worth_waiting(context, delivered).await?;
-    let grace = if context.is_hurried() { INTERRUPTED_TIMEOUT } else { WATCHERS_TIMEOUT };
-    context.close_watches(revision, grace).await;
+    let barrier_revision = barrier_result?;
+
+    let delivered = async {
+        context.collectors.await_revision(barrier_revision, DELIVERY_TIMEOUT).await.map_err(|late_members| {
+            let names = late_members.iter().map(|member| member.name()).join(", ");
+            format!("revision {barrier_revision} was not delivered by {names}")
+        })
+    };
+    wait_or_give_up(context, delivered).await?;
+
+    let grace_period = if context.is_hurried() { INTERRUPTED_TIMEOUT } else { WATCHERS_TIMEOUT };
+    context.close_watches(barrier_revision, grace_period).await;
     Ok(())
 }
 
@@ -229,10 +237,10 @@ async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
 /// # Errors
 /// Why the cluster is not at rest.
 pub(super) async fn catch_up(context: &RunContext<'_>) -> Result<(), NotAtRest> {
-    worth_waiting(context, await_all_healthy(context)).await?;
+    wait_or_give_up(context, await_all_healthy(context)).await?;
     let everything = Range { key: Blob::from(&[0][..]), range_end: Blob::from(&[0][..]), count_only: true, ..Range::default() };
     for client in &context.direct {
-        worth_waiting(context, client.range(&everything, HEALTH_TIMEOUT + context.testbed.loading_time())).await?;
+        wait_or_give_up(context, client.range(&everything, HEALTH_TIMEOUT + context.testbed.loading_time())).await?;
     }
     Ok(())
 }
@@ -242,7 +250,10 @@ pub(super) async fn catch_up(context: &RunContext<'_>) -> Result<(), NotAtRest> 
 ///
 /// # Errors
 /// Why the cluster is not at rest.
-async fn worth_waiting<T, E: Into<NotAtRest>>(context: &RunContext<'_>, wait: impl Future<Output = Result<T, E>>) -> Result<T, NotAtRest> {
+async fn wait_or_give_up<T, E: Into<NotAtRest>>(
+    context: &RunContext<'_>,
+    wait: impl Future<Output = Result<T, E>>,
+) -> Result<T, NotAtRest> {
     tokio::select! {
         // A step that has finished counts, even if a member exits at the same moment.
         biased;

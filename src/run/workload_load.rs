@@ -74,16 +74,16 @@ impl<'run> WorkloadLoad<'run> {
             shop.sell_through(gate);
         }
         let mut round_ended = None;
-        let placed = match context.setup.options.classroom.as_ref().zip(shop) {
+        let load = match context.setup.options.classroom.as_ref().zip(shop) {
             Some((classroom, shop)) => {
                 let (wishes, ended) = classroom.open_sale(context.setup.options.seed);
                 round_ended = Some(ended);
                 let office = BoxOffice::new(shop, shop_client(context, clients), wishes);
                 office.map(|office| Load::with_generator(settings, Arc::new(office), context.sink.clone()))
             }
-            None => place(context, workload, clients).await?,
+            None => assign_load(context, workload, clients).await?,
         };
-        let Some(mut load) = placed else { return Ok(None) };
+        let Some(mut load) = load else { return Ok(None) };
         if let Some(guard) = &context.setup.guard {
             guard.begin_load(load.generator()).await;
         }
@@ -200,27 +200,40 @@ async fn seed(context: &RunContext<'_>) -> Started {
 
 /// Hands the load to the drivers, each of which starts the workload for itself. Without drivers, the workers of this process get the
 /// load. Returns `None` if the run is stopped in the meantime.
-async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clients: &[Client]) -> Result<Option<Load>, InvalidReason> {
-    let settings = &context.scenario.load;
+async fn assign_load(
+    context: &RunContext<'_>,
+    workload: Box<dyn ActiveWorkload>,
+    clients: &[Client],
+) -> Result<Option<Load>, InvalidReason> {
     let Some(drivers) = &context.drivers else {
-        let share = Share::whole(settings);
-        let clients = share.clients(settings, clients).await.map_err(failed(RunStep::Connect))?;
-        let workers = Workers::new(settings, share, context.setup.options.seed, workload, &clients, context.sink.clone());
-        let workers = workers.throttled_by(context.setup.guard.as_ref().map(|guard| guard.throttle()));
-        // The buyers of a web shop don't talk to etcd.
-        let talks_to_etcd = !matches!(context.setup.load, LoadOrigin::Program(_));
-        if talks_to_etcd && unless_stopped(workers.connect(&context.stop).await)?.is_none() {
-            return Ok(None);
-        }
-        if unless_stopped(workers.open(&context.stop).await)?.is_none() {
-            return Ok(None);
-        }
-        return Ok(Some(Load::with_generator(settings, Arc::new(workers), context.sink.clone())));
+        return assign_load_to_local_workers(context, workload, clients).await;
     };
     let assigned = drivers.assign(context.assignment()?, context.collectors.collector_progress(), &context.sink, &context.stop).await;
     let is_assigned = assigned.map_err(failed(RunStep::Connect))?;
     if !is_assigned {
         return Ok(None);
     }
-    Ok(Some(Load::with_generator(settings, Arc::clone(drivers) as _, context.sink.clone())))
+    Ok(Some(Load::with_generator(&context.scenario.load, Arc::clone(drivers) as _, context.sink.clone())))
+}
+
+/// Creates and connects the workers that run the whole load in this process. Returns `None` if the run is stopped in the meantime.
+async fn assign_load_to_local_workers(
+    context: &RunContext<'_>,
+    workload: Box<dyn ActiveWorkload>,
+    clients: &[Client],
+) -> Result<Option<Load>, InvalidReason> {
+    let settings = &context.scenario.load;
+    let share = Share::whole(settings);
+    let clients = share.clients(settings, clients).await.map_err(failed(RunStep::Connect))?;
+    let workers = Workers::new(settings, share, context.setup.options.seed, workload, &clients, context.sink.clone());
+    let workers = workers.throttled_by(context.setup.guard.as_ref().map(|guard| guard.throttle()));
+
+    // The buyers of a web shop don't talk to etcd.
+    let talks_to_etcd = !matches!(context.setup.load, LoadOrigin::Program(_));
+    if talks_to_etcd {
+        let Some(()) = unless_stopped(workers.connect(&context.stop).await)? else { return Ok(None) };
+    }
+    // Let the workload set up what it holds throughout the load.
+    let Some(()) = unless_stopped(workers.open(&context.stop).await)? else { return Ok(None) };
+    Ok(Some(Load::with_generator(settings, Arc::new(workers), context.sink.clone())))
 }

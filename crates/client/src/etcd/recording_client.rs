@@ -32,7 +32,7 @@ pub struct RecordingClient {
     worker: u32,
     sequence: u32,
     overload: Overload,
-    /// On an existing cluster, the room that is reserved for the current operation of the load.
+    /// On an existing cluster, the database space that is reserved for the current operation of the load.
     reservation: Option<Reservation>,
 }
 
@@ -122,9 +122,12 @@ impl RecordingClient {
         self.member = member;
     }
 
-    /// Lets the following writes use the room that is reserved for an operation, until the next call of this function.
+    /// Lets the following writes use the database space that was reserved for one operation on an existing cluster.
+    ///
+    /// Call this before the operation, and again with `None` afterwards, which releases the space that the operation did not use.
     pub fn set_reservation(&mut self, mut reservation: Option<Reservation>) {
         if let Some(reservation) = &mut reservation {
+            // From now on, this operation counts towards the estimate of how much space later operations need.
             reservation.begin();
         }
         self.reservation = reservation;

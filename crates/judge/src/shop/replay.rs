@@ -195,22 +195,30 @@ fn appended(before: &[u8], after: &[u8]) -> Option<Vec<Purchase>> {
     parse_purchases(&[b"[", rest].concat()).ok()
 }
 
-/// The entries of `after` that are not in `before`, and those of `before` that are not in `after`.
+/// Compares two values of a purchase key, each a JSON array or `None` if the key does not exist. Returns the purchases that were added and
+/// those that were removed, in that order.
 fn difference(before: Option<&[u8]>, after: Option<&[u8]>) -> Result<(Vec<Purchase>, Vec<Purchase>), serde_json::Error> {
-    if let Some(added) = before.zip(after).and_then(|(before, after)| appended(before, after)) {
+    if let (Some(before), Some(after)) = (before, after)
+        && let Some(added) = appended(before, after)
+    {
         return Ok((added, Vec::new()));
     }
-    let entries = |value: Option<&[u8]>| value.map_or(Ok(Vec::new()), parse_purchases);
-    let mut removed = entries(before)?;
-    let mut added = entries(after)?;
-    let shared = removed.iter().zip(&added).take_while(|(old, new)| old == new).count();
-    removed.drain(..shared);
-    added.drain(..shared);
-    added.retain(|new| {
-        let Some(position) = removed.iter().position(|old| old == new) else { return true };
-        removed.remove(position);
-        false
-    });
+    let parse_or_empty = |value: Option<&[u8]>| value.map_or(Ok(Vec::new()), parse_purchases);
+    let mut old_purchases = parse_or_empty(before)?;
+    let new_purchases = parse_or_empty(after)?;
+    let common_prefix_length = old_purchases.iter().zip(&new_purchases).take_while(|(old, new)| old == new).count();
+
+    // Each old purchase matches at most one new purchase, so a second copy counts as added. Old purchases without a match were removed.
+    let mut unmatched_old = old_purchases.split_off(common_prefix_length);
+    let mut added = Vec::new();
+    for new in new_purchases.into_iter().skip(common_prefix_length) {
+        if let Some(position) = unmatched_old.iter().position(|old| *old == new) {
+            unmatched_old.remove(position);
+        } else {
+            added.push(new);
+        }
+    }
+    let removed = unmatched_old;
     Ok((added, removed))
 }
 

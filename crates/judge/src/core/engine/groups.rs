@@ -20,7 +20,7 @@ use ticketcd_history::read_ahead::{BYTES_AHEAD_MAX, encoded_bytes_max};
 use ticketcd_history::spares::Spares;
 
 /// How many batches pass between two checks of the key space's size. Each check waits for all groups to catch up.
-const BATCHES_PER_LOOK: usize = threshold(128);
+const BATCHES_PER_SIZE_CHECK: usize = threshold(128);
 
 /// A batch of events with the facts that they imply.
 pub(super) struct Batch {
@@ -36,11 +36,13 @@ impl Consumer for CheckGroup {
     }
 }
 
+/// The groups of checks, and the threads that run them.
 pub(super) struct Groups {
     pool: Pool<CheckGroup>,
     /// The fact lists of earlier batches, whose memory is reused.
     spares: Spares<Vec<Implied>>,
-    batches: usize,
+    batches_sent: usize,
+    /// Whether several groups still keep their own copy of the key space.
     has_several_key_spaces: bool,
 }
 
@@ -71,32 +73,42 @@ impl Groups {
         Self {
             pool: Pool::new(groups.into_iter().map(CheckGroup::new), threads, BYTES_AHEAD_MAX),
             spares: Spares::default(),
-            batches: 0,
+            batches_sent: 0,
             has_several_key_spaces: half > 1,
         }
     }
 
-    /// Sends a batch of events to all groups, together with the facts that `imply` adds to the list that it is given.
-    pub(super) fn broadcast(&mut self, events: &Arc<Vec<Event>>, imply: impl FnOnce(&mut Vec<Implied>)) {
+    /// Sends a batch of events to all groups, together with the facts that the events imply. `add_implied_facts` writes those facts into an
+    /// empty list. From time to time, this also checks whether the groups should share one key space.
+    pub(super) fn broadcast(&mut self, events: &Arc<Vec<Event>>, add_implied_facts: impl FnOnce(&mut Vec<Implied>)) {
         // Reusing a list drops the facts of an earlier batch on the thread that allocated them, which is cheaper for the allocator.
         let mut implied = self.spares.take().unwrap_or_default();
-        let Some(unshared) = Arc::get_mut(&mut implied) else { unreachable!("nobody else has it yet") };
-        unshared.clear();
-        imply(unshared);
-        let bytes = encoded_bytes_max(events);
+        let Some(facts) = Arc::get_mut(&mut implied) else { unreachable!("nobody else has it yet") };
+        facts.clear();
+        add_implied_facts(facts);
+
+        let batch_bytes = encoded_bytes_max(events);
         // The facts of a very large event would hold too much memory until their list is reused.
-        if bytes <= SHARED_FRAME_BYTES_MAX as u64 {
+        let is_worth_reusing = batch_bytes <= SHARED_FRAME_BYTES_MAX as u64;
+        if is_worth_reusing {
             self.spares.remember(&implied);
         }
-        self.pool.broadcast(Batch { events: Arc::clone(events), implied }, bytes);
-        self.batches += 1;
-        if self.has_several_key_spaces && self.batches.is_multiple_of(BATCHES_PER_LOOK) {
-            // Copies of a large key space would make the memory grow with the number of processors.
-            self.pool.regroup(|groups| {
-                self.has_several_key_spaces = !groups.iter().any(CheckGroup::has_large_key_space);
-                if self.has_several_key_spaces { groups } else { CheckGroup::share_key_space(groups) }
-            });
+        self.pool.broadcast(Batch { events: Arc::clone(events), implied }, batch_bytes);
+
+        self.batches_sent += 1;
+        if self.has_several_key_spaces && self.batches_sent.is_multiple_of(BATCHES_PER_SIZE_CHECK) {
+            self.share_key_space_if_large();
         }
+    }
+
+    /// Merges the groups that keep a copy of the key space once it has become large, because the copies would make the memory grow with the
+    /// number of processors. Waits for all groups to catch up first.
+    fn share_key_space_if_large(&mut self) {
+        self.pool.regroup(|groups| {
+            let is_large = groups.iter().any(CheckGroup::has_large_key_space);
+            self.has_several_key_spaces = !is_large;
+            if is_large { CheckGroup::share_key_space(groups) } else { groups }
+        });
     }
 
     /// Waits until every group has processed all batches, then finishes each group on its own thread and collects the findings.

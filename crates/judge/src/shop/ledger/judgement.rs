@@ -9,6 +9,7 @@ use super::{
 };
 use crate::core::anomalies::{evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_table::AnomalyTable;
 use crate::core::audits::{MemberSet, member_bit, member_names, members_in, stage_name};
 use crate::core::check::End;
 use crate::core::verdict::{Anomaly, Finding};
@@ -62,13 +63,13 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
         let was_removed = ledger.locations.contains_key(&(key, &LOST_ORDER));
         let dropped_in_log =
             order.log_revision != 0 && order.copies == 0 && (was_removed || order.is_withdrawn || !ledger.log_has_diverged);
-        ledger.add(key, order, of_outcome);
+        ledger.report_violation(key, order, of_outcome);
         // A loss is reported once: from the log if possible, else from the first audit that lacks it.
         let is_expected = order.acknowledgement != Acknowledgement::Unplaced || ledger.ids.are_of_program;
         let needs_audit = is_expected && !lost_in_log && !dropped_in_log;
         let in_audit = if needs_audit { witnesses.iter().find_map(|witnesses| violation_at(order, witnesses)) } else { None };
         let lost_in_audit = in_audit.as_ref().is_some_and(|violation| *violation.kind == LOST_ORDER);
-        ledger.add(key, order, in_audit);
+        ledger.report_violation(key, order, in_audit);
         if lost_in_log || lost_in_audit || was_removed {
             counts.unacknowledged_lost += u64::from(order.acknowledgement != Acknowledgement::Sold);
             counts.cancellations_lost += u64::from(ledger.cancellations.contains_key(&key));
@@ -202,32 +203,30 @@ impl Ledger {
         }
     }
 
-    /// Adds a violation, unless the order already has one of its kind.
-    fn add(&mut self, key: OrderKey, order: &Order, violation: Option<Violation>) {
+    /// Reports a violation as an anomaly, unless one of the same kind was already reported for this order.
+    fn report_violation(&mut self, key: OrderKey, order: &Order, violation: Option<Violation>) {
         let Some(violation) = violation else { return };
-        if self.locations.contains_key(&(key, violation.kind)) {
+        let is_already_reported = self.locations.contains_key(&(key, violation.kind));
+        if is_already_reported {
             return;
         }
-        let id = self.ids.id(key);
+
+        let was_placed = order.content != 0;
+        let is_in_log = order.log_revision != 0;
         // For an order that no buyer placed, the log shows the user and the event.
-        let is_known = order.content != 0 || order.log_revision != 0;
+        let knows_user_and_event = was_placed || is_in_log;
+        let id = self.ids.id(key);
         let user = self.users.name(order.user);
         let event = self.events.name(order.event);
-        let who = if is_known { format!(" of user {user} for event {event}") } else { String::new() };
-        let sentence = format!("Order {id}{who}: {}.", violation.explanation);
-        let purchases = if is_known { Some(self.keys.purchase(&user, &event)) } else { None };
-        let revision = if violation.revision == 0 { None } else { Some(violation.revision) };
-        let anomaly = anomaly(revision, purchases.as_slice(), vec![id], vec![sentence]);
+        let of_user_and_event = if knows_user_and_event { format!(" of user {user} for event {event}") } else { String::new() };
+        let sentence = format!("Order {id}{of_user_and_event}: {}.", violation.explanation);
+        let purchase_key = if knows_user_and_event { Some(self.keys.purchase(&user, &event)) } else { None };
+        let revision = if violation.revision == NO_REVISION { None } else { Some(violation.revision) };
+        let anomaly = anomaly(revision, purchase_key.as_slice(), vec![id], vec![sentence]);
+
         let members = member_names(violation.members);
         let buyer = self.ids.actor(key);
-        let table = match violation.kind {
-            kind if *kind == REFUSED_BUT_APPLIED => Some(steps::rejected_but_written(&buyer, order)),
-            kind if *kind != LOST_ORDER => None,
-            _ if order.is_withdrawn => Some(steps::missing(&buyer, order, "no longer has it")),
-            _ if members.is_empty() && violation.revision == NO_REVISION => Some(steps::missing(&buyer, order, "never stored its id")),
-            _ if members.is_empty() => Some(steps::missing(&buyer, order, "did not write it at that revision")),
-            _ => Some(steps::missing(&buyer, order, &format!("lacks it at the end, on {}", members.join(", ")))),
-        };
+        let table = table_of_steps(&buyer, order, &violation, &members);
         self.anomalies.add(violation.kind, order.at, Anomaly { members, table, ..anomaly });
     }
 
@@ -305,6 +304,26 @@ impl Order {
     fn is_present(&self) -> bool {
         (self.log_revision != 0 && !self.is_withdrawn) || self.replicas.in_any_audit() != 0
     }
+}
+
+/// The table that shows step by step what happened to a lost order, or to one that was rejected but written. Other violations get no table.
+fn table_of_steps(buyer: &str, order: &Order, violation: &Violation, members: &[String]) -> Option<AnomalyTable> {
+    if *violation.kind == REFUSED_BUT_APPLIED {
+        return Some(steps::rejected_but_written(buyer, order));
+    }
+    if *violation.kind != LOST_ORDER {
+        return None;
+    }
+    let finding = if order.is_withdrawn {
+        "no longer has it".to_owned()
+    } else if !members.is_empty() {
+        format!("lacks it at the end, on {}", members.join(", "))
+    } else if violation.revision == NO_REVISION {
+        "never stored its id".to_owned()
+    } else {
+        "did not write it at that revision".to_owned()
+    };
+    Some(steps::missing(buyer, order, &finding))
 }
 
 /// The violation of a placed order in an audit, if any.

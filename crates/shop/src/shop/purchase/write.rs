@@ -22,16 +22,22 @@ pub struct Write {
     pub after: Stock,
 }
 
-/// Computes the purchase of an order from the stock, at the prices of `quote` if there is one. The stock moves into the result.
+/// Builds the transaction that buys an order from `stock`, at the prices of `quote` if there is one.
+///
+/// On success, `stock` is left empty, and the updated stock is in [`Write::after`].
 ///
 /// # Errors
 /// The outcome of an order that this stock cannot fulfil. The caller must make sure that the stock is current before it relies on that.
 pub fn decide(shop: &Shop, stock: &mut Stock, order: &Order, quote: Option<&Stock>) -> Result<Write, OrderOutcome> {
-    let (lines, paid) = stock.take(order, quote)?;
-    let mut after = std::mem::take(stock);
-    let mut changes = after.changes(&shop.keys, order);
-    changes.push(after.enter(shop, order, lines)?);
-    Ok(Write { txn: transaction(shop, order, changes), paid, after })
+    // Subtract the ordered tickets from the stock.
+    let (purchased_tickets, paid) = stock.take(order, quote)?;
+    let mut stock_after = std::mem::take(stock);
+
+    // Write the reduced counters, and append the order to the user's purchases.
+    let mut changes = stock_after.changes(&shop.keys, order);
+    let user_purchases_change = stock_after.enter(shop, order, purchased_tickets)?;
+    changes.push(user_purchases_change);
+    Ok(Write { txn: transaction(shop, order, changes), paid, after: stock_after })
 }
 
 impl Stock {
