@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
-use crate::support::{etcd_binary, ticketcd_binary};
+use crate::support::{Until, etcd_binary, ticketcd_binary};
 
 /// Takes the place of a build: `cargo install … --root DIR …`.
 const CARGO: &str = r#"#!/bin/sh
@@ -281,11 +281,12 @@ fn the_gitlab_job_runs_in_another_project() {
     let (_, script) = template.split_once("  script:\n").unwrap();
     let lines = script.lines().take_while(|line| line.starts_with("    "));
     let script: Vec<&str> = lines.filter_map(|line| line.trim().strip_prefix("- ")).collect();
+    let flags = format!("--seed 5 --set objective=[] --set {}", Until::Operations(300).settings().join(" --set "));
     let variables = [
         ("TICKETCD_REPOSITORY", source.to_str().unwrap()),
         ("TICKETCD_REF", "HEAD"),
         ("SCENARIO", "quickstart"),
-        ("FLAGS", "--seed 5 --set load.duration=2s --set fault=[] --set objective=[]"),
+        ("FLAGS", flags.as_str()),
         ("TICKETCD_OUT", "out"),
         ("TICKETCD_ETCD", "bin/etcd"),
         // The image sets it.

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::crash_points::LIGHT_LOAD;
 use crate::retries::with_retries;
 use crate::sale::assert_oversold_with_ten_seeds;
-use crate::support::{Prerequisite, find_check, go_build, require, ticketcd, ticketcd_binary};
+use crate::support::{Prerequisite, Until, find_check, go_build, require, ticketcd, ticketcd_binary};
 
 /// A bug, and the check and the kind of anomaly that must report it.
 type Detection = (&'static str, &'static str, &'static str);
@@ -66,6 +66,8 @@ const QUICK: [&str; 5] = [
 /// Seconds of load in each try: on a busy machine a short one may not reach a bug.
 const TRIES: [u64; 3] = [2, 5, 12];
 
+const NEEDS_TIME: &str = "many bugs show only when a lease expires or a compaction comes due";
+
 pub fn seeded_etcd() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| go_build(".", "seeded-etcd"))
@@ -74,8 +76,9 @@ pub fn seeded_etcd() -> &'static Path {
 /// The result of a scenario on etcd with this bug.
 fn run(scenario: &str, bug: &str, seconds: u64) -> Value {
     let directory = tempfile::tempdir().unwrap();
-    ticketcd(&["run", scenario, "--json", "--out", "run", "--set", &format!("load.duration={seconds}s"), "--etcd"])
+    ticketcd(&["run", scenario, "--json", "--out", "run", "--etcd"])
         .arg(seeded_etcd())
+        .until(Until::Elapsed { time: &format!("{seconds}s"), because: NEEDS_TIME })
         .set(&QUICK)
         .args(&["--set", r#"known=[{issue="etcd/prev-kv-at-creation",check="watch",until="9999-12-31"}]"#])
         .env("SEEDED_BUG", bug)
@@ -153,10 +156,10 @@ fn an_ignored_compare_is_the_headline_with_counters_too() {
 }
 
 /// Runs a short `kv` load on etcd with this bug, and returns the explanation of the first anomaly of a check.
-fn explanation(bug: &str, settings: &[&str], check: &str, kind: &str) -> String {
+fn explanation(bug: &str, end: Until<'_>, settings: &[&str], check: &str, kind: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     let run = || {
-        let run = ticketcd(&["run", "kv", "--json", "--etcd"]).arg(seeded_etcd()).set(&LIGHT_LOAD).set(settings);
+        let run = ticketcd(&["run", "kv", "--json", "--etcd"]).arg(seeded_etcd()).set(&LIGHT_LOAD).until(end).set(settings);
         run.env("SEEDED_BUG", bug).current_dir(&directory).run().json()
     };
     // If the machine stalls during a control, the right verdict is unknown. A pass gets no second try.
@@ -169,21 +172,27 @@ fn explanation(bug: &str, settings: &[&str], check: &str, kind: &str) -> String 
 
 #[test]
 fn a_valid_request_that_always_fails_is_detected() {
-    let settings = ["cluster.members=1", "load.duration=1s", "cluster.check_availability=true"];
-    let explanation = explanation("user-get-fails", &settings, "availability", "request_fails");
+    let settings = ["cluster.members=1", "cluster.check_availability=true"];
+    let explanation = explanation("user-get-fails", Until::Operations(50), &settings, "availability", "request_fails");
     assert!(explanation.contains("UserGet failed through m1") && explanation.contains("user name not found"), "{explanation}");
 }
 
 #[test]
 fn a_member_that_an_invalid_request_crashes_is_detected() {
-    let settings = ["cluster.members=1", "load.duration=1s", "cluster.check_availability=true"];
-    let explanation = explanation("sort-target-panics", &settings, "logs", "panic");
+    let settings = ["cluster.members=1", "cluster.check_availability=true"];
+    let explanation = explanation("sort-target-panics", Until::Operations(50), &settings, "logs", "panic");
     assert!(explanation.contains("unknown sort target"), "{explanation}");
 }
 
 #[test]
 fn a_cluster_that_cannot_grow_is_detected() {
-    let explanation = explanation("promote-refused", &["cluster.members=2", "cluster.grows=true"], "availability", "request_fails");
+    let explanation = explanation(
+        "promote-refused",
+        Until::Operations(50),
+        &["cluster.members=2", "cluster.grows=true"],
+        "availability",
+        "request_fails",
+    );
     assert!(explanation.contains("MemberPromote failed through m1"), "{explanation}");
 }
 
@@ -191,8 +200,8 @@ fn a_cluster_that_cannot_grow_is_detected() {
 fn a_member_whose_hash_differs_after_a_crash_point_is_detected() {
     require(Prerequisite::Fuse);
     let crash = r#"fault=[{at="0s",inject.crash_points={during="defragment",time_limit="1ms"}}]"#;
-    let explanation = explanation("hash-kv-differs", &["load.ends_with_faults=true", crash], "replicas", "different_hash");
-    assert!(explanation.contains("After its crash, m1 has another hash than m2"), "{explanation}");
+    let explanation = explanation("hash-kv-differs", Until::FaultsAreOver { operations: 20 }, &[crash], "replicas", "different_hash");
+    assert!(explanation.contains("After its crash, m1's hash differs from m2's"), "{explanation}");
 }
 
 /// The workload `api` is the program. The bugs are in responses, so only what the proxy has recorded shows them.
@@ -200,13 +209,14 @@ fn a_member_whose_hash_differs_after_a_crash_point_is_detected() {
 fn exec_reports_bugs_of_etcd_in_the_requests_of_a_program() {
     let exec = |bug: &str, seconds: u64| {
         let directory = tempfile::tempdir().unwrap();
-        ticketcd(&["exec", "--json", "--set", "fault=[]", "--set", "load.duration=5m", "--etcd"])
+        ticketcd(&["exec", "--json", "--set", "fault=[]", "--etcd"])
             .arg(seeded_etcd())
+            .until(Until::Stopped)
             .set(&QUICK[..3])
             .arg("--")
             .arg(ticketcd_binary())
             .args(&["run", "api", "--endpoints", "{endpoints}", "--allow", "compact", "--set", "cluster.flags=[]"])
-            .args(&["--set", &format!("load.duration={seconds}s")])
+            .until(Until::Elapsed { time: &format!("{seconds}s"), because: NEEDS_TIME })
             // Few watches have a filter, and the proxy slows the load down, so two seconds of the usual mix often don't reach the bug.
             .set(&["load.workload.api.watch=12", "load.operations_min=3000"])
             .env("SEEDED_BUG", bug)

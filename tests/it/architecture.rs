@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use regex::Regex;
+
 /// The modules that all parts share, each of which uses only those before it.
 const OF_BASE: &[&str] = &["platform", "printable", "terminal", "settings"];
 
@@ -322,4 +324,23 @@ fn the_checks_and_the_report_ask_for_evidence_and_not_for_the_kind_of_run() {
             assert_eq!(files_containing(&root().join(source), question), [] as [PathBuf; 0], "use `sources()` instead of {question}");
         }
     }
+}
+
+/// A short load that ends by the clock does too little on a busy machine. `Until::Elapsed` is the way to ask for one, with a reason.
+#[test]
+fn no_test_ends_a_short_load_by_the_clock_without_a_reason() {
+    let short_duration = Regex::new(r#"(\bduration ?= ?|--duration",? |--duration )[\\"']*(\d+ms|[1-5]?\d(\.\d+)?s|\{\w*\}s)"#).unwrap();
+    let mut found = Vec::new();
+    for file in ["tests/cluster", "tests/kubernetes"].iter().flat_map(|folder| rust_files(&root().join(folder))) {
+        // Neither a refused command nor a dry run starts a load.
+        if file.ends_with("smoke/bad_input.rs") {
+            continue;
+        }
+        for (line, number) in fs::read_to_string(&file).unwrap().lines().zip(1..) {
+            if short_duration.is_match(line) && !line.contains("dry") {
+                found.push(format!("{}:{number}", file.display()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "use `.until(…)` from tests/support/short_run.rs in these lines: {found:#?}");
 }

@@ -10,7 +10,7 @@
 /// Far more than any short run needs, and less than the ten minutes after which nextest kills a test.
 const HANG_LIMIT: &str = "3m";
 
-/// What ends the load.
+/// What ends the load. Like any time on the command line, this switches off a scenario's own `time_scale`.
 #[derive(Clone, Copy, Debug)]
 pub enum Until<'text> {
     /// This many operations have ended. The run has no warm-up and no faults, and no request times out unless it hangs.

@@ -76,6 +76,17 @@ fn processes_of(directory: &Path) -> Vec<String> {
     processes.collect()
 }
 
+/// Allows 2 s. It counts its own short sleeps instead of reading the clock, so that a stall of the whole machine does not use up that time.
+fn await_promptly(what: &str, mut condition: impl FnMut() -> bool) {
+    for _ in 0..100 {
+        if condition() {
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    panic!("{what} did not happen within 2 s");
+}
+
 fn await_until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !condition() {
@@ -155,7 +166,7 @@ fn a_killed_harness_leaves_no_process_and_a_record_that_raises_no_false_alarm() 
     assert!(runs.remains().len() >= 2, "their directory and its keeper can be seen: {:?}", runs.remains());
     child.kill().unwrap();
     child.wait().unwrap();
-    await_until("the end of every member", || supervised.iter().all(|pid| !alive(*pid)) && runs.remains().is_empty());
+    await_promptly("the end of every member", || supervised.iter().all(|pid| !alive(*pid)) && runs.remains().is_empty());
     runs.command(&["check", "killed"]).run().expect_code(2);
 }
 
@@ -218,7 +229,7 @@ fn a_second_interrupt_leaves_at_once_and_leaves_nothing_even_when_every_member_i
         std::thread::sleep(Duration::from_millis(50));
     }
     assert_eq!(child.wait().unwrap().code(), Some(130));
-    await_until("the end of what it had begun", || runs.remains().is_empty());
+    await_promptly("the end of what it had begun", || runs.remains().is_empty());
 }
 
 #[test]
