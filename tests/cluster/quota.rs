@@ -117,6 +117,23 @@ impl Cluster {
         panic!("the database does not grow");
     }
 
+    /// Deletions may use the free pages in a file. This writes small values, which fit into any gap, until the newest member has this share
+    /// of its quota in use.
+    async fn fill_free_pages(&self, percent: i64) {
+        let node = self.nodes.last().unwrap();
+        for _ in 0..100 {
+            assert!(self.fullest_percent().await < 100, "the database is full");
+            let in_use_bytes = i64::try_from(node.client.clone().status().await.unwrap().raft_used_db_size()).unwrap();
+            if in_use_bytes * 100 >= percent * node.quota_bytes {
+                return;
+            }
+            for _ in 0..40 {
+                self.client().put("app/filler", vec![0; 900], None).await.unwrap();
+            }
+        }
+        panic!("the free pages are not used");
+    }
+
     fn command(&self, arguments: &[&str]) -> Ticketcd {
         let home = self.nodes[0].member.directory();
         ticketcd(arguments).args(&["--endpoints", &self.nodes[0].url]).current_dir(home).env("TICKETCD_CACHE", home.join("cache"))
@@ -198,6 +215,7 @@ async fn the_commands_of_the_shop_keep_to_the_quota_of_a_member_that_is_not_an_e
     buy().await.expect_code(0);
 
     cluster.fill(97).await;
+    cluster.fill_free_pages(96).await;
     let revision = cluster.revision().await;
     buy().await.expect_code(1).expect_unwrapped("too near its quota");
     cluster.command(&["dataset", "clean"]).run_within(PATIENCE).await.expect_code(6).expect_unwrapped("the database of node-2 has");
