@@ -30,6 +30,7 @@ const DURATION: &str = "80s";
 
 #[derive(clap::Args)]
 #[command(mut_arg("objective", |objective| objective.help(OBJECTIVE_HELP)))]
+#[command(mut_arg("fault", not_applicable("the search has no faults. To test a rate under faults, use `ticketcd run --rate`")))]
 #[command(mut_arg("total", not_applicable("the load lasts until the search is complete")))]
 #[command(mut_arg("rate", not_applicable("it searches for the rate itself. To test a fixed rate, use `ticketcd run --rate`")))]
 pub(super) struct Args {

@@ -17,15 +17,21 @@ pub(super) async fn execute(
 ) -> Result<Exit, Failure> {
     let runs = variants.len() * repetitions as usize;
     let directory = variants.first().and_then(|options| options.directory.clone());
-    let (mut first, mut advice, mut total) = (None, Vec::new(), RunTime::default());
+    let mut first = None;
+    let mut advice = Vec::new();
+    let mut warnings = Vec::new();
+    let mut total = RunTime::default();
     for options in variants {
         let dry_run = run::dry_run(options).await?;
         advice.extend(dry_run.scenario.advice_for(&dry_run.kind));
+        warnings.extend(dry_run.scenario.warnings(&dry_run.kind));
         total.add(dry_run.scenario.run_time(), repetitions);
         first.get_or_insert(dry_run);
     }
     let Some(DryRun { scenario, kind, plan, seed, details }) = first else { return Ok(Exit::PASS) };
     advice.iter().unique().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
+    let has_warnings = !warnings.is_empty();
+    super::run::warn_of(warnings);
 
     // Standard output is reserved for JSON when there is any.
     let has_json = is_json || matches!(details, Some(DryRunDetails::Manifests(_)));
@@ -47,9 +53,10 @@ pub(super) async fn execute(
         text.push_str(&format!("\n{}", preflight.render(screen)));
     }
     let command = if kind == RunKind::Workload { "" } else { " for `ticketcd exec`" };
+    let caveat = if has_warnings { ", but see the warning above" } else { "" };
     text.push_str(&format!(
         "\n{}",
-        screen.wrapped("", &format!("The scenario is valid{command}. This was a dry run, so nothing was started."))
+        screen.wrapped("", &format!("The scenario is valid{command}{caveat}. This was a dry run, so nothing was started."))
     ));
     if !has_json {
         return print(&text);

@@ -13,7 +13,7 @@ use crate::scenario::{self, Override, RunKind};
 
 use super::load_flags::not_applicable;
 use super::output::Judged;
-use super::run::{new_seed, run_once};
+use super::run::{new_seed, run_once, warn_of};
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::scenario_flags::ScenarioFlags;
 use super::{Exit, Failure, dry_run, offered};
@@ -73,8 +73,9 @@ pub(super) struct Args {
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
+    let seed = args.seed.unwrap_or_else(new_seed);
     // Flags are shorthands for keys, so that they end up in the resolved scenario.
-    let mut overrides = [args.changes.overrides()?, args.cluster.overrides()].concat();
+    let mut overrides = [args.changes.overrides(seed, true)?, args.cluster.overrides()].concat();
     overrides.extend(args.fail_on_warnings.then(|| Override::new("program.fail_on_warnings", true)));
     overrides.extend(args.record_values.then(|| Override::new("program.record_values", true)));
     overrides.extend(args.instances.map(|instances| Override::new("program.instances", i64::from(instances))));
@@ -95,13 +96,12 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     let scenario = scenario?;
     args.command.first().map_or(Ok(()), |file| check_program(file))?;
-    let options = RunOptions::new(scenario, args.seed.unwrap_or_else(new_seed), args.out);
-    let options = RunOptions {
-        kind: RunKind::Program { command: args.command, setup: args.setup },
-        fail_fast: args.fail_fast,
-        checks_thoroughly: args.fail_fast,
-        ..options
-    };
+    let kind = RunKind::Program { command: args.command, setup: args.setup };
+    if !args.dry_run {
+        warn_of(scenario.warnings(&kind));
+    }
+    let options = RunOptions::new(scenario, seed, args.out);
+    let options = RunOptions { kind, fail_fast: args.fail_fast, checks_thoroughly: args.fail_fast, ..options };
     if args.dry_run {
         return dry_run::execute(vec![options], &[], 1, args.judged.json).await;
     }

@@ -10,7 +10,7 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_report::numbers::{count, counted};
 
 use super::note_wrapped;
-use crate::scenario::{Override, Scenario, ScenarioError};
+use crate::scenario::{FaultFlags, Override, Scenario, ScenarioError};
 
 #[derive(Default, clap::Args)]
 pub(super) struct LoadFlags {
@@ -39,7 +39,13 @@ pub(super) struct LoadFlags {
     /// Round-trip time between every two members, such as 30ms. Short for --set cluster.peer_round_trip=TIME
     #[arg(long, value_name = "TIME")]
     peer_round_trip: Option<String>,
-    /// Tickets of each type, such as 5000 or 50..500. The scenario `concert` has only one type, so this is its whole stock
+    /// Number of events on sale. Short for --set dataset.events=N
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    events: Option<String>,
+    /// Exact number of tickets on sale. They are divided evenly among the events and their ticket types. Short for --set dataset.tickets=N
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    tickets: Option<String>,
+    /// Tickets of each type of each event, such as 5000 or 50..500. For an exact total, use --tickets instead
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     stock: Option<String>,
     /// Price of a ticket, such as 49.90 or 20..80
@@ -48,6 +54,12 @@ pub(super) struct LoadFlags {
     /// Sell the tickets in this CSV or .xlsx file. It needs the columns event, price and quantity
     #[arg(long, alias = "catalog", value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     catalogue: Option<String>,
+    /// Inject a fault, such as 'kill leader at 25%'. Write 'KIND TARGET [at TIME or SHARE] [for TIME]', where KIND is kill, pause,
+    /// partition, power-loss, terminate or restart, and TARGET is leader, follower, any, minority, majority, all or a name such as m1. A
+    /// SHARE counts the tickets sold, or the time if the load sells nothing. Faults without `at` are spread over the load, and `random`
+    /// generates some from the seed. You can repeat this flag. It replaces the scenario's own faults
+    #[arg(long, value_name = "FAULT", conflicts_with = "no_faults")]
+    fault: Vec<String>,
     /// Run the scenario without its faults. Objectives about those faults are dropped too
     #[arg(long)]
     pub no_faults: bool,
@@ -58,8 +70,8 @@ pub(super) struct LoadFlags {
 }
 
 impl LoadFlags {
-    /// The keys that these flags set. A shorthand wins over `--set` for its own key.
-    pub(super) fn overrides(&self) -> Result<Vec<Override>, ScenarioError> {
+    /// The keys that these flags set in a run with this seed. A shorthand wins over `--set` for its own key.
+    pub(super) fn overrides(&self, seed: u64, is_for_program: bool) -> Result<Vec<Override>, ScenarioError> {
         let rate = self.rate.as_ref().map(|typed| {
             let number = typed.strip_suffix("/s").unwrap_or(typed);
             Override::from_flag("--rate", "load.arrivals.constant.rate", number).typed_as(format!("--rate {typed}"))
@@ -71,6 +83,8 @@ impl LoadFlags {
             ("--buyers", "load.buyers", &self.buyers),
             ("--duration", "load.duration", &self.duration),
             ("--total", "load.total", &self.total),
+            ("--events", "dataset.events", &self.events),
+            ("--tickets", "dataset.tickets", &self.tickets),
             ("--members", "cluster.members", &self.members),
             ("--peer-round-trip", "cluster.peer_round_trip", &self.peer_round_trip),
         ];
@@ -78,17 +92,26 @@ impl LoadFlags {
         let ranges = [("stock", &self.stock), ("price", &self.price)];
         let plain = plain.chain(ranges.into_iter().filter_map(|(name, typed)| Some(dataset_range(name, typed.as_deref()?))));
         let leader = self.target_leader.then(|| Override::new("load.members", "leader").typed_as("--target-leader".to_owned()));
-        // The scenario's own duration must not cut the total short. A duration on the command line comes later, and wins.
+        let mut set = Override::parse_all(&self.set)?;
+        let mut overrides = self.implied_overrides();
+        // The faults come before `--set`, which can then change their other keys.
+        if !self.fault.is_empty() {
+            overrides.push(Override::faults(FaultFlags { phrases: self.fault.clone(), seed, is_for_program }));
+            set.retain(|change| change.path() != "fault");
+        }
+        Ok(overrides.into_iter().chain(set).chain(plain).chain(rate).chain(leader).chain(catalogue).collect())
+    }
+
+    /// Keeps the scenario from ending the load before --total or --duration does. Any flag for the same keys comes later, and wins.
+    fn implied_overrides(&self) -> Vec<Override> {
         let unlimited =
             self.total.iter().map(|total| Override::new("load.duration", Span(SPAN_MAX).to_string()).typed_as(format!("--total {total}")));
-        Ok(unlimited.chain(Override::parse_all(&self.set)?).chain(plain).chain(rate).chain(leader).chain(catalogue).collect())
+        let timed = self.duration.iter().map(|time| Override::unset("load.ends_with_faults").typed_as(format!("--duration {time}")));
+        unlimited.chain(timed).map(|change| change.in_passing(&[])).collect()
     }
 
     /// Removes the faults if asked to, and those settings of a scenario that would defeat a shorthand.
     pub(super) fn adjust(&self, scenario: &mut Scenario) {
-        if self.duration.is_some() && !self.sets("load.ends_with_faults") {
-            scenario.load.ends_with_faults = false;
-        }
         let changes_concurrency = self.clients.is_some() || self.buyers.is_some() || self.rate.is_some();
         if changes_concurrency
             && !self.sets("load.in_flight_min")

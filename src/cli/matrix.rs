@@ -57,6 +57,7 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
     for sentence in variants.iter().flat_map(|variant| variant.scenario.advice()).unique() {
         note_wrapped(&format!("note: {sentence}"));
     }
+    super::run::warn_of(variants.iter().flat_map(|variant| variant.scenario.warnings(&crate::scenario::RunKind::Workload)));
     // A varied fault may be one that the cluster does not allow, which must not come to light only when it is that variant's turn.
     for variant in variants.iter().filter(|_| !flags.vary.is_empty()) {
         crate::run::dry_run(flags.options(variant.scenario.clone(), seed)).await?;

@@ -26,6 +26,7 @@ const NO_FAILOVER: &str = "warning: the clients of this scenario keep sending to
 #[command(override_usage = "ticketcd rehearse [OPTIONS] --from <ETCD> --to <ETCD> [SCENARIO]")]
 #[command(mut_arg("duration", not_applicable("the load lasts until the upgrade is complete")))]
 #[command(mut_arg("total", not_applicable("the load lasts until the upgrade is complete")))]
+#[command(mut_arg("fault", not_applicable("it schedules its own faults, if you pass --faults")))]
 #[command(mut_arg("no_faults", not_applicable("it only injects faults if you pass --faults")))]
 pub(super) struct Args {
     /// Built-in scenario or scenario file. Its faults are ignored [default: the quickstart shop]
@@ -90,7 +91,7 @@ fn default_load(with_faults: bool) -> Vec<Override> {
 fn scenario_of(args: &Args, path: &UpgradePath) -> Result<Scenario, Failure> {
     let shop =
         lasting_shop("rehearsal", "An etcd upgrade under load.").chain(default_load(args.faults)).filter(|_| args.scenario.is_none());
-    let overrides: Vec<Override> = shop.chain(args.changes.overrides()?).collect();
+    let overrides: Vec<Override> = shop.chain(args.changes.overrides(args.seed.unwrap_or_default(), false)?).collect();
     let rehearse = |scenario: &mut Scenario| {
         args.changes.extend(scenario);
         if let Some(snapshot) = &args.snapshot {

@@ -4,8 +4,10 @@ use std::hash::{BuildHasher, RandomState};
 
 use clap::ValueHint;
 use clap::builder::{Resettable, Str};
+use itertools::Itertools as _;
 
 use crate::run::{self, RunOptions};
+use crate::scenario::RunKind;
 
 use super::matrix;
 use super::output::{Judged, conclude};
@@ -41,7 +43,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 
 /// Validates the scenario in every variant that the flags ask for, and prints its plan.
 pub(super) async fn dry_run(name: &str, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
-    let seed = flags.seed.unwrap_or_else(new_seed);
+    let seed = flags.first_seed();
     let variants = matrix::variants(name, flags)?;
     let described: Vec<_> = variants.iter().map(matrix::Variant::described).collect();
     let variants = variants.into_iter().map(|variant| flags.options(variant.scenario, seed)).collect();
@@ -50,7 +52,7 @@ pub(super) async fn dry_run(name: &str, flags: &RunFlags, judged: &Judged) -> Re
 
 /// Runs a scenario once, or as a matrix if the flags ask for several runs, and prints the result.
 pub(super) async fn run_and_conclude(name: &str, flags: &RunFlags, live: LiveFlags, judged: &Judged) -> Result<Exit, Failure> {
-    let seed = flags.seed.unwrap_or_else(new_seed);
+    let seed = flags.first_seed();
     let has_variants = !flags.vary.is_empty() || flags.strategy.len() > 1 || flags.etcd.len() > 1;
     let has_repetitions = flags.runs.is_some_and(|runs| runs > 1);
     if has_variants || has_repetitions {
@@ -70,7 +72,15 @@ pub(super) async fn run_and_conclude(name: &str, flags: &RunFlags, live: LiveFla
     for sentence in scenario.advice() {
         note_wrapped(&format!("note: {sentence}"));
     }
+    warn_of(scenario.warnings(&RunKind::Workload));
     run_once(flags.options(scenario, seed), live, judged).await
+}
+
+/// Prints each of the scenarios' warnings once.
+pub(super) fn warn_of(warnings: impl IntoIterator<Item = String>) {
+    for warning in warnings.into_iter().unique() {
+        note_wrapped(&format!("warning: {warning}"));
+    }
 }
 
 /// Performs a single run and prints its result.

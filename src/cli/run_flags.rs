@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use clap::ValueHint;
 use clap::builder::PossibleValuesParser;
@@ -31,7 +32,7 @@ pub(super) struct BackendFlags {
     /// Run the members as processes or containers [default: local]
     #[arg(long, value_parser = PossibleValuesParser::new(STARTED))]
     backend: Option<String>,
-    /// etcd image for containers [default: built from --etcd]
+    /// etcd image for containers. It implies --backend docker, unless you or your scenario file choose a backend [default: built from --etcd]
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
 }
@@ -46,6 +47,7 @@ impl BackendFlags {
     /// The changes that these flags make to a scenario.
     pub(super) fn overrides(&self) -> Vec<Override> {
         let backend = self.chosen().map(|name| Override::new("cluster.backend", name));
+        let backend = if self.backend.is_some() { backend } else { backend.map(Override::unless_chosen) };
         let image = self.image.as_deref().map(|image| Override::new("cluster.image", image));
         backend.into_iter().chain(image).collect()
     }
@@ -134,7 +136,9 @@ impl ExternalFlags {
     /// When a password is among the arguments, where every user of the machine can read it.
     pub(super) fn overrides(&self) -> Result<Vec<Override>, Failure> {
         let mut overrides = match self.selector.as_deref() {
-            Some(selector) => vec![Override::new("cluster.backend", "kubernetes"), Override::new("cluster.kubernetes.selector", selector)],
+            Some(selector) => {
+                vec![Override::new("cluster.backend", "kubernetes").in_passing(&[]), Override::new("cluster.kubernetes.selector", selector)]
+            }
             None if self.endpoints.is_empty() => return Ok(Vec::new()),
             None => self.of_endpoints()?,
         };
@@ -162,7 +166,8 @@ impl ExternalFlags {
         let endpoints = Endpoint::list(&self.endpoints, with_tls).map_err(Failure::usage)?;
         let endpoints: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
         Ok(vec![
-            Override::new("cluster.backend", "external"),
+            // The load can reach an existing cluster from pods too.
+            Override::new("cluster.backend", "external").in_passing(&["kubernetes"]),
             Override::new("cluster.members", u32::try_from(endpoints.len()).unwrap_or(u32::MAX)),
             Override::new("cluster.external.endpoints", endpoints),
         ])
@@ -188,6 +193,9 @@ pub(super) struct RunFlags {
     /// Seed for the random choices of the run [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
+    // `--fault random` must get the same seed as the run.
+    #[arg(skip)]
+    pub random_seed: OnceLock<u64>,
     /// Repeat the run N times with different seeds. Each metric is then reported as a median with an interval
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub runs: Option<u32>,
@@ -233,6 +241,11 @@ pub(super) struct RunFlags {
 }
 
 impl RunFlags {
+    /// The seed of the first run.
+    pub(super) fn first_seed(&self) -> u64 {
+        self.seed.unwrap_or_else(|| *self.random_seed.get_or_init(super::run::new_seed))
+    }
+
     /// Loads a scenario with these flags, one of the strategies, one of the builds of etcd and one combination of varied settings.
     ///
     /// # Errors
@@ -249,7 +262,7 @@ impl RunFlags {
             ));
         }
         // Flags are shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
-        let set = self.changes.overrides()?;
+        let set = self.changes.overrides(self.first_seed(), false)?;
         let mut overrides =
             [self.external.overrides()?, self.presets.clone(), set, self.backend.overrides(), self.kubernetes.overrides()].concat();
         overrides.extend(variation.overrides());

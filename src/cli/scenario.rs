@@ -33,7 +33,7 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
         Command::Metrics => print(&metrics()),
         Command::Show { scenario, changes, resolved } => {
             // The file is validated first: errors are reported instead of printing it.
-            let overrides = changes.overrides()?;
+            let overrides = changes.overrides(1, scenario.starts_with("exec"))?;
             let loaded = scenario::load_adjusted(&scenario, &overrides, |scenario| changes.adjust(scenario))?;
             if resolved || changes.no_faults || !overrides.is_empty() {
                 print(&loaded.to_resolved_toml())

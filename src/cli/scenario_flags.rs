@@ -29,8 +29,8 @@ pub(super) struct ScenarioFlags {
 }
 
 impl ScenarioFlags {
-    /// The keys that these flags set.
-    pub(super) fn overrides(&self) -> Result<Vec<Override>, Failure> {
+    /// The keys that these flags set in a run with this seed.
+    pub(super) fn overrides(&self, seed: u64, is_for_program: bool) -> Result<Vec<Override>, Failure> {
         // No etcd flag takes a list of numbers, and etcd's own error would not say what to do.
         let is_number = |value: &str| value.parse::<Bound>().is_ok() || value.parse::<bool>().is_ok();
         let is_list = |flag: &&String| flag.split_once('=').is_some_and(|(_, list)| list.contains(',') && list.split(',').all(is_number));
@@ -47,7 +47,7 @@ impl ScenarioFlags {
             tables.into_iter().enumerate().map(|(index, table)| Override::new(format!("objective.{index}"), table).typed_as(typed(index))),
         );
         overrides.extend(self.config.overrides());
-        overrides.extend(self.load.overrides()?);
+        overrides.extend(self.load.overrides(seed, is_for_program)?);
         Ok(overrides)
     }
 
@@ -84,7 +84,7 @@ mod tests {
     use crate::scenario::load_adjusted;
 
     fn load(name: &str, flags: &ScenarioFlags) -> Scenario {
-        load_adjusted(name, &flags.overrides().unwrap(), |scenario| flags.extend(scenario)).unwrap()
+        load_adjusted(name, &flags.overrides(1, false).unwrap(), |scenario| flags.extend(scenario)).unwrap()
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::scenario::{Source, key_called, lesson_names};
 
 /// Flags of other tools, with ours for the same purpose. The first of ours that the command has is suggested.
 const FLAG_SYNONYMS: [(&[&str], &[&str]); 21] = [
-    (&["tickets", "seats", "quantity"], &["stock"]),
+    (&["tickets", "seats", "quantity"], &["tickets", "stock"]),
     (
         &["c", "concurrency", "parallel", "parallelism", "workers", "threads", "vus", "users", "num-clients"],
         &["clients", "buyers", "instances", "jobs"],
@@ -41,7 +41,7 @@ const FLAG_SYNONYMS: [(&[&str], &[&str]); 21] = [
 
 /// Commands that people expect, with how to do the same.
 const COMMAND_SYNONYMS: [(&[&str], &str); 8] = [
-    (&["sell", "sale"], "to sell out a concert while members fail, run `ticketcd run concert --stock 5000 --buyers 3000`"),
+    (&["sell", "sale"], "for a sale with your own numbers, run `ticketcd run sale --tickets 5000 --buyers 300 --fault 'kill leader'`"),
     (&["validate", "lint", "plan", "dry-run"], "to validate a scenario, run `ticketcd run SCENARIO --dry-run`"),
     (&["bench", "benchmark", "load", "perf"], "to benchmark a cluster, run `ticketcd run kv`; `ticketcd capacity` finds its highest rate"),
     (&["test", "start"], "`ticketcd run quickstart` runs one scenario, and `ticketcd verify` runs the whole test suite"),
@@ -197,6 +197,7 @@ impl<'a> CommandLine<'a> {
                 Some("objective") if !previous.contains([' ', '<', '>']) => {
                     format!("put the whole objective in quotes: --objective '{previous} below BOUND'")
                 }
+                Some("fault") if !previous.contains(' ') => format!("put the whole fault in quotes: --fault '{previous} {word}'"),
                 _ if word.contains('=') && self.has_flag("set") => format!("each override needs its own flag: --set {word}"),
                 _ => return None,
             };
@@ -254,8 +255,11 @@ impl<'a> CommandLine<'a> {
         self.has_flag("set").then_some(())?;
         match name {
             "scenario" | "config" | "file" | "f" | "name" => Some(format!("pass the scenario as an argument: `{} SCENARIO`", self.path())),
-            "fault" | "faults" | "nemesis" | "kill" => {
-                Some("faults are `[[fault]]` tables in a scenario file; `ticketcd scenario show concert` prints one that kills the leader".to_owned())
+            "random-faults" | "chaos" | "nemesis" if self.has_flag("fault") => {
+                Some("use --fault random, or name each fault, as in --fault 'kill leader at 50%'".to_owned())
+            }
+            _ if self.has_flag("fault") && ["fault", "kill", "pause", "partition"].iter().any(|word| name.starts_with(word)) => {
+                Some("use --fault once for each fault, as in --fault 'kill leader at 50%'".to_owned())
             }
             "conns" | "connections" => Some(
                 "use --set load.channels=N. It counts the connections to each member, so divide by the number of members unless you pass --target-leader".to_owned(),

@@ -196,6 +196,7 @@ fn dataset(generator: &mut Generator<'_>, buyers: u32) -> Dataset {
         events,
         ticket_types: generator.number(1..=4),
         stock,
+        tickets: None,
         popularity,
         ..Dataset::default()
     }

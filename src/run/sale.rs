@@ -43,7 +43,8 @@ pub(super) fn gate(scenario: &Scenario, plan: &Plan, time_factor: f64) -> Option
         let share = if cannot_hold { share.min(LATEST_WITH_DRIVERS) } else { share };
         GatedFault { fault, share, follows: planned.follows.is_some(), hold_max: HOLD_MAX.0.mul_f64(time_factor) + for_previous }
     };
-    Some(Arc::new(SaleGate::new(plan.sale_points().map(gated), load.timeout.0, load.ends_sold_out)))
+    let gate = SaleGate::new(plan.sale_points().map(gated), load.timeout.0, load.ends_sold_out);
+    Some(Arc::new(if load.exact_shares { gate.with_exact_shares() } else { gate }))
 }
 
 /// Reports each change of the purchase records to the sale gate.

@@ -73,6 +73,7 @@ impl<'run> WorkloadLoad<'run> {
         if let Some((shop, gate)) = shop.zip(context.setup.gate.clone()) {
             shop.sell_through(gate);
         }
+        let warm_up_operations_max = context.scenario.warm_up_operations_max(shop.map(|shop| shop.catalogue().stock()));
         let (placed, round_ended) = match context.setup.options.classroom.as_ref().zip(shop) {
             Some((classroom, shop)) => {
                 let (wishes, ended) = classroom.open_sale(context.setup.options.seed);
@@ -92,7 +93,10 @@ impl<'run> WorkloadLoad<'run> {
             base_rate = rate.map_err(failed(RunStep::Calibrate))?;
         }
         context.enter(Phase::WarmUp).await;
-        load.drive(Phase::WarmUp, settings.warm_up.0, base_rate, &context.stop).await;
+        match warm_up_operations_max {
+            Some(most) => load.warm_up_within(most, settings.warm_up.0, base_rate, &context.stop).await,
+            None => _ = load.drive(Phase::WarmUp, settings.warm_up.0, base_rate, &context.stop).await,
+        }
         context.enter(Phase::Measurement).await;
         let may_extend = settings.minimum_operations().is_some() || context.setup.steady_state.is_some();
         let extension_max = if may_extend { context.setup.extension_max } else { Duration::ZERO };

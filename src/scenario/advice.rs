@@ -64,6 +64,13 @@ impl Scenario {
                 "The mix contains no purchases, so the shop's checks have nothing to check. Set load.mix.purchase above 0.".to_owned(),
             );
         }
+        let types = self.dataset.all_types();
+        if let Some(tickets) = self.dataset.tickets.filter(|tickets| u64::from(*tickets) < types && self.dataset.catalogue.is_none()) {
+            advice.push(format!(
+                "The events have {types} ticket types in all, but dataset.tickets is only {tickets}, so some are sold out from the start. \
+                 To avoid that, lower dataset.events or dataset.ticket_types."
+            ));
+        }
         let users = self.dataset.users;
         // With scarce events, such conflicts are the point. In a class, each student is a user.
         if load.buyers > users && self.dataset.scarce_events.is_none() && !self.has_rounds() {

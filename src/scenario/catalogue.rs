@@ -12,7 +12,7 @@ use ticketcd_shop::dataset::listing::{self, ListingError};
 use super::{Override, Scenario, ScenarioError, similar_file};
 
 /// The keys that describe generated events.
-const REPLACED: [&str; 4] = ["dataset.events", "dataset.ticket_types", "dataset.stock", "dataset.price"];
+const REPLACED: [&str; 5] = ["dataset.events", "dataset.ticket_types", "dataset.stock", "dataset.tickets", "dataset.price"];
 
 /// Reads the catalogue at a path that the user has given.
 ///

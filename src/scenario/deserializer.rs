@@ -17,8 +17,10 @@ use super::mistake::Mistake;
 
 pub(super) fn deserialize(document: &DeTable<'_>) -> Result<Scenario, Mistake> {
     let mut scenario = Scenario::deserialize(MapAccessDeserializer::new(Entries::of_table(document)))?;
-    // A web shop often has so few tickets that the usual warm-up would sell them all.
-    if scenario.shop.is_some() && document.get("load").and_then(|load| load.get_ref().get("warm_up")).is_none() {
+    // A web shop often has so few tickets that the usual warm-up would sell them all. A load that waits for the sale counts
+    // from the first ticket.
+    let needs_whole_stock = scenario.shop.is_some() || scenario.follows_sale();
+    if needs_whole_stock && document.get("load").and_then(|load| load.get_ref().get("warm_up")).is_none() {
         scenario.load.warm_up = Span::default();
     }
     Ok(scenario)

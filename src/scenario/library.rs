@@ -107,6 +107,7 @@ const LIBRARY: &[Embedded] = embed!(
     "",
     [
         "quickstart",
+        "sale",
         "concert",
         "hard-concert",
         "rush",

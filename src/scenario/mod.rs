@@ -18,6 +18,10 @@ mod catalogue;
 mod deserializer;
 mod error;
 mod etcd_config;
+mod fault_flags;
+mod fault_phrase;
+mod forecast;
+mod implied;
 mod mistake;
 mod needs;
 mod overrides;
@@ -54,6 +58,7 @@ pub use budget::BudgetError;
 pub use catalogue::{describe_catalogue, read_catalogue};
 pub use error::{ScenarioError, describe_problem};
 pub(crate) use etcd_config::EtcdConfig;
+pub(crate) use fault_flags::FaultFlags;
 pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, library, suite_files};
 pub use overrides::Override;
 pub(crate) use plan::time;
@@ -92,12 +97,19 @@ pub fn load_with(name_or_path: &str, overrides: &[Override]) -> Result<Scenario,
 /// # Errors
 /// As for [`load`].
 pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
+    let source = Source::find(name_or_path)?;
+    let overrides = &implied::applying(&source, &fault_flags::expand(&source, name_or_path, overrides)?);
     let adjust = |scenario: &mut Scenario| {
         scenario.fit_to_cluster(library().iter().any(|built_in| built_in.name == name_or_path), overrides);
         adjust(scenario);
         scenario.drop_unfitting_extras(overrides);
     };
-    overrides::load(&Source::find(name_or_path)?, overrides, adjust)?.with_catalogue_read(name_or_path, overrides)
+    let mut scenario = overrides::load(&source, overrides, adjust)?.with_catalogue_read(name_or_path, overrides)?;
+    sale::refuse_rival_flags(overrides)?;
+    if !source.is_users_own() {
+        scenario.fit_to_crowd(&source, overrides);
+    }
+    Ok(scenario)
 }
 
 /// The scenario in `text`. `origin` is its name in errors: a path, usually. Its catalogue is not read.

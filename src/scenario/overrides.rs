@@ -11,6 +11,9 @@ use toml::de::DeTable;
 use toml::{Table, Value};
 
 use super::deserializer::deserialize;
+use super::fault_flags::FaultFlags;
+use super::fault_phrase::Phrase;
+use super::implied::{Intent, announce_side_effects};
 use super::time_scale::sets_time;
 use super::types::Strategy;
 use super::validate::validate;
@@ -30,6 +33,17 @@ pub struct Override {
     value: Option<Value>,
     /// The flag and its value as the user typed them, for errors to quote.
     typed: Option<String>,
+    intent: Intent,
+    origin: Option<FromFault>,
+}
+
+/// What an override has to do with `--fault`.
+#[derive(Clone, Debug, PartialEq)]
+enum FromFault {
+    /// It stands for all those flags, until the rest of the scenario is known.
+    Flags(FaultFlags),
+    /// It sets the fault of one flag.
+    Phrase(Phrase),
 }
 
 /// As the flag that would set it: `--set load.buyers=500`.
@@ -46,12 +60,60 @@ impl fmt::Display for Override {
 impl Override {
     /// Sets the key at a dotted `path`. A string stays that string, whatever it contains.
     pub fn new(path: impl Into<String>, value: impl Into<Value>) -> Self {
-        Self { path: path.into(), value: Some(value.into()), typed: None }
+        Self { value: Some(value.into()), ..Self::unset(path) }
     }
 
     /// Removes the key or the list entry at a dotted `path`, if the scenario has it.
     pub fn unset(path: impl Into<String>) -> Self {
-        Self { path: path.into(), value: None, typed: None }
+        Self { path: path.into(), value: None, typed: None, intent: Intent::Stated, origin: None }
+    }
+
+    /// Replaces the scenario's faults with those of `--fault`.
+    pub(crate) fn faults(flags: FaultFlags) -> Self {
+        Self { origin: Some(FromFault::Flags(flags)), ..Self::unset("fault") }
+    }
+
+    /// Marks a setting that the flag only implies. It is left out if the user has set the key, in their own file or with another flag.
+    #[must_use]
+    pub(crate) fn unless_chosen(self) -> Self {
+        Self { intent: Intent::UnlessChosen, ..self }
+    }
+
+    /// Marks a setting that the flag implies, and cannot do without unless the scenario has one of the `tolerated` values. The user is told
+    /// if it replaces a value in their file.
+    #[must_use]
+    pub(crate) fn in_passing(self, tolerated: &'static [&'static str]) -> Self {
+        Self { intent: Intent::InPassing { tolerated }, ..self }
+    }
+
+    /// Makes errors point into this argument of `--fault`.
+    pub(super) fn written_as(self, phrase: Phrase) -> Self {
+        Self { typed: Some(phrase.typed()), origin: Some(FromFault::Phrase(phrase)), ..self }
+    }
+
+    pub(crate) fn path(&self) -> &str {
+        &self.path
+    }
+
+    pub(super) fn intent(&self) -> &Intent {
+        &self.intent
+    }
+
+    pub(super) fn fault_flags(&self) -> Option<&FaultFlags> {
+        if let Some(FromFault::Flags(flags)) = &self.origin { Some(flags) } else { None }
+    }
+
+    fn phrase(&self) -> Option<&Phrase> {
+        if let Some(FromFault::Phrase(phrase)) = &self.origin { Some(phrase) } else { None }
+    }
+
+    pub(super) fn is_about_faults(&self) -> bool {
+        related(&self.path, "fault") || related(&self.path, "random_faults")
+    }
+
+    /// Whether its flag is about this key, and does not only imply it.
+    pub(super) fn states(&self, key: &str) -> bool {
+        self.intent == Intent::Stated && related(&self.path, key)
     }
 
     /// Sets a key for a flag that is a shorthand for it. The text is read as `--set` would read it.
@@ -275,7 +337,7 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     // A mistake in the file itself is shown there.
     let original = source.scenario()?;
     let strategy_in_file = original.load.strategy.name();
-    let mut scenario = if overrides.is_empty() { original } else { overridden(source, overrides)? };
+    let mut scenario = if overrides.is_empty() { original.clone() } else { overridden(source, overrides)? };
     // A time that the user has typed means just that, and the scenario's other times must stay in proportion to it.
     if cause(overrides, "time_scale").is_none() && overrides.iter().any(Override::sets_time) {
         scenario.time_scale = None;
@@ -286,6 +348,7 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     }
     adjust(&mut scenario);
     validate(&scenario).map_err(|problem| explain(problem, &scenario, source, overrides))?;
+    announce_side_effects(source, &original, &scenario, overrides);
     // A lesson's rounds change the strategy on purpose.
     if !scenario.has_rounds() {
         announce_strategy_settings(strategy_in_file, &scenario, overrides);
@@ -298,18 +361,30 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     Ok(scenario)
 }
 
+/// The scenario with the overrides, whether or not its values make sense together.
+pub(super) fn unchecked(source: &Source, overrides: &[Override]) -> Result<Scenario, ScenarioError> {
+    // A mistake in the file itself is shown there.
+    source.scenario()?;
+    overridden(source, overrides)
+}
+
 /// Turns a problem into an error that points at its cause, which is either a flag or a line of the file.
 fn explain(mut problem: Problem, scenario: &Scenario, source: &Source, overrides: &[Override]) -> ScenarioError {
     if let Some(too_short) = scenario.too_short() {
         let enough = too_short.enough;
-        if let Some(flag) = cause(overrides, "load.duration") {
+        let has_fault_flags = overrides.iter().any(|flag| flag.phrase().is_some());
+        if let Some(flag) = cause(overrides, "load.duration").filter(|_| !has_fault_flags) {
             let alternative = if too_short.fits_without_faults { ", or add --no-faults to run without the faults" } else { "" };
             let error = ScenarioError::new(format!("{flag} is too short for this scenario: {}", too_short.reason));
             return error.help(Some(format!("use --duration {enough} or longer{alternative}")));
         }
         problem.help.get_or_insert_with(|| format!("choose an earlier time, or set load.duration to \"{enough}\" or longer"));
     }
-    match cause(overrides, &problem.path) {
+    let flag = cause(overrides, &problem.path);
+    if let Some(phrase) = flag.and_then(Override::phrase) {
+        return phrase.locate(problem);
+    }
+    match flag {
         Some(flag) => ScenarioError::new(format!("{flag}: {}", describe_problem(&problem))).help(flag.advice_to_vary().or(problem.help)),
         None if overrides.is_empty() => source.locate(problem),
         // The value is in the file, but it may be valid without the overrides.

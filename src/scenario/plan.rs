@@ -12,6 +12,7 @@ use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::nanos;
 use ticketcd_load::table::Workload;
+use ticketcd_report::comparison::etcd_flag;
 use ticketcd_report::numbers::{count, counted, duration, money, seconds};
 use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::protocol::trigger::Trigger;
@@ -25,7 +26,8 @@ const FAULTS_SHOWN_MAX: usize = 20;
 impl Scenario {
     /// Describes what a run would do. `plan` is the fault plan that `seed` generates.
     pub fn render_plan(&self, kind: &RunKind, plan: &Plan, seed: u64, screen: Screen) -> String {
-        let title = if self.description.is_empty() { self.name.clone() } else { format!("{}: {}", self.name, self.description) };
+        let description = printable::cell(&self.description);
+        let title = if description.is_empty() { self.name.clone() } else { format!("{}: {description}", self.name) };
         let (has_shop, mut load) = match kind {
             RunKind::Workload => (self.load.workload == Workload::Shop, self.load_lines()),
             RunKind::Program { .. } if self.shop.is_some() => (true, self.load_lines()),
@@ -38,7 +40,7 @@ impl Scenario {
             ("Cluster", self.cluster_lines()),
             ("Dataset", if has_shop { self.dataset_lines() } else { Vec::new() }),
             ("Load", load),
-            ("Faults", self.fault_lines(&plan.faults, seed)),
+            ("Faults", self.fault_lines(kind, &plan.faults, seed)),
             ("Objectives", self.objectives.iter().map(objective_line).collect()),
         ];
         let mut text = String::new();
@@ -50,7 +52,7 @@ impl Scenario {
             }
             for (index, line) in lines.iter().enumerate() {
                 let lead = format!("{:<12}", if index == 0 { heading } else { "" });
-                text.push_str(&screen.wrapped(&lead, &printable::cell(line)));
+                text.push_str(&screen.wrapped(&lead, &printable::text(line)));
             }
         }
         text
@@ -76,7 +78,7 @@ impl Scenario {
         lines.extend(cluster.describe_latency());
         lines.extend(cluster.leader.map(|leader| format!("{leader} leads at the start")));
         lines.extend(cluster.snapshot.as_ref().map(|snapshot| format!("restored from {}", snapshot.display())));
-        lines.extend((!cluster.flags.is_empty()).then(|| format!("etcd flags: {}", cluster.flags.join(" "))));
+        lines.extend((!cluster.flags.is_empty()).then(|| format!("etcd flags: {}", applying_flags(&cluster.flags).join(" "))));
         lines
     }
 
@@ -94,17 +96,21 @@ impl Scenario {
         let prices = dataset.price.and_then(|prices| prices.in_cents().ok()).map_or_else(String::new, |cents| {
             format!(" at {}", [*cents.start(), *cents.end()].into_iter().dedup().map(|cents| money(cents.into())).join(" to "))
         });
-        let (least, most) = (count(dataset.stock.min.into()), count(dataset.stock.max.into()));
+        let stock = dataset.stock_range();
+        let per_type = [stock.min, stock.max].into_iter().dedup().map(|tickets| count(tickets.into())).join(" to ");
+        let tickets = match dataset.tickets {
+            Some(total) => format!("{} in all", counted(total.into(), "ticket")),
+            None => format!("{per_type} tickets per type"),
+        };
         let scarce = match dataset.scarce().events {
             0 => String::new(),
             events => format!("; also {} with only a few tickets", counted(events.into(), "event")),
         };
         format!(
-            "{}, {}, {} per event, {} tickets per type{prices}{scarce}",
+            "{}, {}, {} per event, {tickets}{prices}{scarce}",
             counted(dataset.users.into(), "user"),
             counted(dataset.events.into(), "event"),
             counted(dataset.ticket_types.into(), "ticket type"),
-            if least == most { most } else { format!("{least} to {most}") }
         )
     }
 
@@ -122,6 +128,9 @@ impl Scenario {
         let warm_up = if load.warm_up.0.is_zero() { String::new() } else { format!(", after a warm-up of {}", time(load.warm_up.0)) };
         let mut lines =
             vec![format!("{} {}{warm_up}", counted(load.buyers.into(), client), self.length()), arrivals_line(&load.arrivals), work];
+        if self.may_shorten_warm_up() {
+            lines.push("the warm-up ends early if it could sell more than a tenth of the tickets".to_owned());
+        }
         lines.extend(self.adapts_to_machine().then(|| "on a slow machine, all times are stretched (time_scale)".to_owned()));
         lines
     }
@@ -142,16 +151,30 @@ impl Scenario {
         if self.load.ends_with_faults { format!("until the last fault is over (at most {length})") } else { format!("for {length}") }
     }
 
-    fn fault_lines(&self, faults: &[PlannedFault], seed: u64) -> Vec<String> {
+    fn fault_lines(&self, kind: &RunKind, faults: &[PlannedFault], seed: u64) -> Vec<String> {
         let shown = (1..).zip(faults).take(FAULTS_SHOWN_MAX);
         let mut lines: Vec<String> =
             shown.map(|(number, fault)| format!("{number}. {}: {}", start_time(fault), describe_choice(&fault.inject))).collect();
         if faults.len() > FAULTS_SHOWN_MAX {
             lines.push(format!("and {} more", count((faults.len() - FAULTS_SHOWN_MAX) as u64)));
         }
+        lines.extend(self.share_caveat(kind));
         lines.extend(self.random_faults.as_ref().map(|_| format!("Random faults depend on the seed. To get these, pass --seed {seed}.")));
         lines
     }
+}
+
+/// etcd's flags without those that a later one overrides.
+fn applying_flags(flags: &[String]) -> Vec<&str> {
+    // etcd adds up the lists of repeated feature gates, and a value may be a word of its own.
+    let is_replaceable = |flag: &str| flag.starts_with('-') && flag.contains('=') && !flag.starts_with("--feature-gates");
+    let is_overridden = |index: usize| flags[index + 1..].iter().any(|later| etcd_flag(later).0 == etcd_flag(&flags[index]).0);
+    flags
+        .iter()
+        .enumerate()
+        .filter(|(index, flag)| !(is_replaceable(flag) && is_overridden(*index)))
+        .map(|(_, flag)| flag.as_str())
+        .collect()
 }
 
 /// A length of time as a plan shows it.
@@ -161,7 +184,10 @@ pub(crate) fn time(span: Duration) -> String {
 
 fn start_time(fault: &PlannedFault) -> String {
     if let Some(share) = fault.when.as_ref().and_then(Trigger::sold) {
-        return format!("just before {share} of the tickets are sold");
+        return match fault.follows {
+            Some(follows) => format!("at {share} of the tickets, after recovery from fault {}", follows.fault + 1),
+            None => format!("at {share} of the tickets"),
+        };
     }
     let due = match fault.follows {
         Some(follows) => format!("{} after recovery from fault {}", time(follows.after), follows.fault + 1),

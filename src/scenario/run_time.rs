@@ -10,7 +10,7 @@ use super::{ASSUMED_RATE, Scenario};
 
 /// Starting the members, and restarting them for the second audit.
 const START_SECONDS: f64 = 2.0;
-const CALIBRATION_SECONDS: f64 = 3.0;
+pub(super) const CALIBRATION_SECONDS: f64 = 3.0;
 /// After a request without a response, the drain waits this long and two election timeouts, until etcd has given the request up.
 const DRAIN_SECONDS: f64 = 5.0;
 

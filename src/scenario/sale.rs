@@ -9,8 +9,9 @@ use ticketcd_load::table::Workload;
 use ticketcd_testbed::fault::Inject;
 use ticketcd_testbed::testbed::Backend;
 
+use super::implied::is_chosen_by_user;
 use super::types::ScheduledFault;
-use super::{Override, Scenario};
+use super::{Override, Scenario, ScenarioError, Source};
 
 impl Scenario {
     /// Whether a fault or the end of the load waits for tickets to be sold.
@@ -52,12 +53,28 @@ impl Scenario {
         }
     }
 
-    /// Removes the extras that would defeat the user's changes: scarce events if the user has sized the shop or its orders, and optional
-    /// faults that cannot happen in this load.
+    /// Adapts a built-in scenario to the user's numbers and faults, for which it was not tuned.
+    pub(super) fn fit_to_crowd(&mut self, source: &Source, overrides: &[Override]) {
+        let is_chosen = |key: &str| is_chosen_by_user(source, overrides, key);
+        let has_own_faults = overrides.iter().any(|flag| flag.is_typed_for("fault") && flag.path() == "fault");
+        if !is_chosen("load.exact_shares") && (has_own_faults || self.has_more_demand_than_stock()) {
+            self.load.exact_shares = true;
+        }
+        // Buyers who share a user get in each other's way.
+        if self.follows_sale() && !is_chosen("dataset.users") && source.written("dataset.users").is_none() {
+            self.dataset.users = self.dataset.users.max(self.load.buyers);
+        }
+    }
+
+    /// Removes the extras that would defeat the user's changes: scarce events if the user has sized the shop or its orders, an exact total
+    /// if the user has set the stock, and optional faults that cannot happen in this load.
     pub(super) fn drop_unfitting_extras(&mut self, overrides: &[Override]) {
         let is_typed = |key: &str| overrides.iter().any(|flag| flag.is_typed_for(key));
         let sizes = ["dataset.events", "dataset.ticket_types", "dataset.stock", "dataset.catalogue", "load.types_max", "load.quantity_max"];
-        let sets_shop = sizes.into_iter().any(is_typed);
+        let sets_shop = sizes.into_iter().any(is_typed) || is_typed("dataset.tickets");
+        if is_typed("dataset.stock") || self.dataset.catalogue.is_some() {
+            self.dataset.tickets = None;
+        }
         self.dataset.scarce_events.take_if(|_| sets_shop && !is_typed("dataset.scarce_events"));
 
         let (duration, has_total, has_drivers) = (self.load.duration, self.load.total.is_some(), self.load.drivers.is_some());
@@ -70,6 +87,14 @@ impl Scenario {
             _ => None,
         });
     }
+}
+
+/// Refuses flags that set the number of tickets in two ways.
+pub(super) fn refuse_rival_flags(overrides: &[Override]) -> Result<(), ScenarioError> {
+    let typed = |key: &str| overrides.iter().find(|flag| flag.is_typed_for(key));
+    let Some((tickets, stock)) = typed("dataset.tickets").zip(typed("dataset.stock")) else { return Ok(()) };
+    let help = "keep one of them: --tickets is the total of the whole sale, and --stock is for each ticket type of each event";
+    Err(ScenarioError::new(format!("{tickets} and {stock} both set the number of tickets")).help(Some(help.to_owned())))
 }
 
 /// Whether the run can count the tickets that it waits for, from the first one on.

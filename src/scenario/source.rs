@@ -48,6 +48,16 @@ impl Source {
         Self::is_built_in(word) || word.contains('/') || word.ends_with(".toml") || Path::new(word).is_file() || is_run(word)
     }
 
+    /// Whether the text is the user's, and not that of a built-in scenario.
+    pub(super) fn is_users_own(&self) -> bool {
+        !built_in().any(|embedded| embedded.path == self.name_or_path && embedded.text == self.text)
+    }
+
+    /// The value that the text gives the key at a dotted path.
+    pub(super) fn written(&self, path: &str) -> Option<toml::Value> {
+        super::implied::value_at(&toml::from_str(&self.text).ok()?, path).cloned()
+    }
+
     pub fn is_built_in(name: &str) -> bool {
         built_in().any(|embedded| embedded.name == name)
     }

@@ -13,7 +13,8 @@ const PLACES_MAX: usize = 12;
 const VICTIM_KEYS: [&str; 5] = ["target", "isolate", "on", "member", "node"];
 
 /// Keys, each with the names that other load-testing tools use for it.
-const SYNONYMS: [(&str, &[&str]); 10] = [
+const SYNONYMS: [(&str, &[&str]); 11] = [
+    ("dataset.tickets", &["seats", "quantity", "capacity", "inventory", "total_tickets", "num_tickets", "ticket_count"]),
     ("load.buyers", &["concurrency", "vus", "workers", "threads", "parallel", "parallelism", "num_clients"]),
     ("load.arrivals.constant.rate", &["qps", "rps", "tps", "ops", "throughput", "rate_limit", "arrival_rate"]),
     ("load.duration", &["time", "time_limit", "length", "runtime", "run_time", "seconds"]),

@@ -23,7 +23,8 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
         return Err(Problem::new(key, "this does not apply to a web shop, whose buyers only place orders").help("remove this setting"));
     }
     let (info, is_listed) = (shop.info(scenario.program_sells()), dataset.catalogue.is_some());
-    let knows_stock = info.uses_keys || is_listed || shop.create_event.is_some() || dataset.stock.min == dataset.stock.max;
+    let stock = dataset.stock_range();
+    let knows_stock = info.uses_keys || is_listed || shop.create_event.is_some() || stock.min == stock.max;
     let has_one_price = dataset.price.and_then(|prices| prices.in_cents().ok()).is_some_and(|cents| cents.start() == cents.end());
     let knows_prices = info.uses_keys || is_listed || shop.sends_prices() || has_one_price;
     let (has_names, scarce) = (!shop.ticket_types.is_empty(), dataset.scarce());

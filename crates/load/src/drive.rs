@@ -29,6 +29,9 @@ const CALIBRATION_ATTEMPTS: u32 = 4;
 /// How often a [`LoadSample`] is recorded.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How often a warm-up with a limit is asked whether it has reached that limit.
+const SPENT_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The most shed operations in one sample, which limits the size of the event. The rest go into later samples.
 const SHED_PER_SAMPLE_MAX: usize = 200_000;
 
@@ -108,6 +111,30 @@ impl Load {
         } else {
             self.run(Interval { total: self.total, ..self.interval(&self.arrivals, MEASUREMENT_STREAM, duration) }, cancel).await
         }
+    }
+
+    /// Runs a warm-up that ends after `operations_max` operations, unless `duration` is over first.
+    pub async fn warm_up_within(&mut self, operations_max: u32, duration: Duration, base_rate: f64, cancel: &CancellationToken) {
+        if operations_max == 0 || duration.is_zero() || self.arrivals.is_search() {
+            return;
+        }
+        self.base_rate = base_rate;
+        let interval =
+            Interval { total: Some(operations_max), ..self.interval(&warm_up_arrivals(&self.arrivals), WARM_UP_STREAM, duration) };
+        let offered_before = self.generator.counts().offered;
+        let over = cancel.child_token();
+        let send_load = async {
+            let _signal_on_return = over.drop_guard_ref();
+            self.run(interval, &over).await;
+        };
+        let end_when_spent = async {
+            while timeout(SPENT_INTERVAL, over.cancelled()).await.is_err() {
+                if self.generator.counts().offered - offered_before >= u64::from(operations_max) {
+                    over.cancel();
+                }
+            }
+        };
+        tokio::join!(send_load, end_when_spent);
     }
 
     /// Runs step `number` of a capacity search. It lets the load settle at `rate` operations per second, measures for `length`, and

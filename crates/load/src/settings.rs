@@ -55,7 +55,12 @@ pub struct Load {
     /// End the load when every ticket is sold. `duration` then becomes an upper limit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ends_sold_out: bool,
-    /// How long the load runs before the measurement window starts. A web shop has no warm-up unless you set one.
+    /// Hold purchases back so that a fault with `when.event.sold` comes at its share, however large the crowd is. With `false`, the fault
+    /// meets every buyer's transaction in flight, but can miss its share by as many tickets as those transactions claim.
+    #[serde(skip_serializing_if = "Clone::clone")]
+    pub exact_shares: bool,
+    /// How long the load runs before the measurement window starts. It ends early if it could sell more than a tenth of the tickets. A web
+    /// shop, and a load that waits for the sale, have no warm-up by default.
     pub warm_up: Span,
     /// The arrival model, which determines when operations start.
     pub arrivals: Arrivals,
@@ -103,6 +108,7 @@ impl Default for Load {
             total: None,
             ends_with_faults: false,
             ends_sold_out: false,
+            exact_shares: true,
             warm_up: Span::seconds(1),
             arrivals: Arrivals::Closed(Closed { think: Span::milliseconds(0) }),
             mix: Mix::default(),

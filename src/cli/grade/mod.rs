@@ -70,7 +70,7 @@ impl Args {
             Override::new("load.buyers", 40),
             Override::new("load.strategy.command", BTreeMap::from(strategy)),
         ];
-        overrides.extend(self.load.overrides()?);
+        overrides.extend(self.load.overrides(self.seeds.first().copied().unwrap_or_default(), false)?);
         Ok(scenario::load_adjusted(&self.scenario, &overrides, |scenario| self.load.adjust(scenario))?)
     }
 }

@@ -11,6 +11,8 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
             "clients",
             "rate",
             "duration",
+            "tickets",
+            "fault",
             "no-faults",
             "set",
             "vary",
@@ -41,9 +43,9 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
 
 /// The headings of `--help` and the flags below them, in order, for the commands that run a scenario.
 pub(super) const FLAG_GROUPS: &[(&str, &[&str])] = &[
-    ("Shop", &["strategy", "catalogue", "stock", "price"]),
+    ("Shop", &["strategy", "events", "tickets", "catalogue", "stock", "price"]),
     ("Load", &["clients", "rate", "duration", "total", "target-leader", "drivers"]),
-    ("Faults", &["faults", "no-faults", "skip-unavailable-faults"]),
+    ("Faults", &["fault", "faults", "no-faults", "skip-unavailable-faults"]),
     ("Verdict", &["objective", "waive", "fail-on-warnings", "expect"]),
     ("Stopping early", &["budget", "abort-if", "fail-fast"]),
     ("Several runs", &["runs", "vary", "with"]),
@@ -85,7 +87,10 @@ const EXAMPLES: &[(&str, &[Example])] = &[
     (
         "ticketcd run",
         &[
-            ("Sell tickets on a local cluster while members fail", "ticketcd run quickstart --clients 50"),
+            (
+                "Sell your own tickets while the leader is killed",
+                "ticketcd run sale --tickets 500 --buyers 200 --fault 'kill leader at 50%'",
+            ),
             (
                 "Send 500 puts and reads per second, and fail if puts are too slow",
                 "ticketcd run kv --rate 500 --objective 'put.response.p99 below 50ms'",

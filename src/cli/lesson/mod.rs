@@ -66,7 +66,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     if lesson.rounds.is_empty() {
         return args.live.show(async |page| teach(&scenario, &lesson, &args, page).await).await;
     }
-    let classroom = Classroom::new(scenario.dataset.stock.max);
+    let classroom = Classroom::new(scenario.dataset.stock_range().max);
     let rounds = rounds::load_all(name, &lesson, &args)?;
     args.live.show_to(Some(classroom.clone()), async |page| rounds::teach(&rounds, &lesson, &args, &classroom, page).await).await
 }
@@ -89,6 +89,7 @@ fn prolonging(scenario: &Scenario, duration: Span) -> Vec<Override> {
         let (stock, factor) = (scenario.dataset.stock, duration.0.div_duration_f64(scenario.load.duration.0).max(1.0));
         let grown = |key, tickets: u32| Override::new(key, ((f64::from(tickets) * factor) as u32).min(STOCK_MAX));
         overrides.extend([grown("dataset.stock.min", stock.min), grown("dataset.stock.max", stock.max)]);
+        overrides.extend(scenario.dataset.tickets.map(|tickets| grown("dataset.tickets", tickets)));
     }
     overrides
 }

@@ -10,10 +10,12 @@ use crate::scenario::keys::{Kind, sections};
 use crate::scenario::{Override, Scenario};
 
 /// Other names for scenario keys: ticketcd's own flags, and the etcd flags that ticketcd derives from a key.
-const SHORT_NAMES: [(&str, &str); 14] = [
+const SHORT_NAMES: [(&str, &str); 16] = [
     ("members", "cluster.members"),
     ("peer-round-trip", "cluster.peer_round_trip"),
     ("drivers", "load.drivers"),
+    ("events", "dataset.events"),
+    ("tickets", "dataset.tickets"),
     ("stock", "dataset.stock"),
     ("price", "dataset.price"),
     ("clients", "load.buyers"),

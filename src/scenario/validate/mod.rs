@@ -50,12 +50,12 @@ fn rounds(Scenario { lesson, dataset, load, cluster, .. }: &Scenario) -> Checked
         }
         round.expect.parse::<Expectation>().map_err(|error| Problem::new(format!("lesson.round.{position}.expect"), error.to_string()))?;
     }
-    let is_one_hall =
-        (dataset.events, dataset.ticket_types) == (1, 1) && dataset.stock.min == dataset.stock.max && dataset.catalogue.is_none();
+    let stock = dataset.stock_range();
+    let is_one_hall = dataset.all_types() == 1 && stock.min == stock.max && dataset.catalogue.is_none();
     let is_here = load.drivers.is_none() && cluster.backend != Backend::Kubernetes;
     let (obstacle, help) = match rounds.count() {
         0 => return Ok(()),
-        _ if !is_one_hall || dataset.stock.max > crate::classroom::SEATS_MAX => (
+        _ if !is_one_hall || stock.max > crate::classroom::SEATS_MAX => (
             format!("one hall of at most {} seats", crate::classroom::SEATS_MAX),
             "set dataset.events and dataset.ticket_types to 1, and dataset.stock to the number of seats; or remove the rounds",
         ),
@@ -141,6 +141,13 @@ fn dataset(dataset: &Dataset) -> Checked {
         return Err(
             Problem::new("dataset.stock.min", format!("{} is more than `max`, which is {max}", dataset.stock.min)).range("0 to `max`")
         );
+    }
+    if let Some(tickets) = dataset.tickets {
+        between("dataset.tickets", tickets, 1, limits::STOCK_MAX)?;
+        if dataset.scarce().events > 0 {
+            let problem = Problem::new("dataset.scarce_events", "these events would add tickets to the exact total of dataset.tickets");
+            return Err(problem.help("remove this setting, or use dataset.stock instead of dataset.tickets"));
+        }
     }
     dataset.price.map(Prices::in_cents).transpose()?;
     dataset.popularity.check("dataset.popularity")

@@ -24,8 +24,8 @@ pub const BACK_OFF: Span = Span::milliseconds(2);
 pub struct Dataset {
     /// Number of users.
     pub users: u32,
-    /// Path of a CSV or .xlsx file with your own events, ticket types, prices and quantities. It replaces `events`, `ticket_types`, `stock`
-    /// and `price`, and also `popularity` if it has such a column.
+    /// Path of a CSV or .xlsx file with your own events, ticket types, prices and quantities. It replaces `events`, `ticket_types`, `stock`,
+    /// `tickets` and `price`, and also `popularity` if it has such a column.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub catalogue: Option<CatalogueFile>,
@@ -38,6 +38,9 @@ pub struct Dataset {
     pub ticket_types: u8,
     /// Initial number of tickets of each type: an exact number such as `100`, or a range.
     pub stock: Stock,
+    /// Exact number of tickets in the whole shop. It replaces `stock`, and is divided evenly among the events and their ticket types.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tickets: Option<u32>,
     /// Price of each ticket type: an exact price such as `9.90`, or a range. Without it, prices range from 5.00 to 250.00.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub price: Option<Prices>,
@@ -45,8 +48,8 @@ pub struct Dataset {
     pub popularity: Popularity,
     /// Number of extra events with two ticket types of 3 to 12 tickets each. They go on sale one by one during the load, and each draws a
     /// crowd that orders more than there is, which provokes the mistakes of purchase code. They are dropped with a catalogue. They are
-    /// also dropped if the command line sets `events`, `ticket_types`, `stock`, `load.types_max` or `load.quantity_max`, unless it sets
-    /// `scarce_events` too.
+    /// also dropped if the command line sets `events`, `ticket_types`, `stock`, `tickets`, `load.types_max` or `load.quantity_max`,
+    /// unless it sets `scarce_events` too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scarce_events: Option<u32>,
 }
@@ -60,6 +63,7 @@ impl Default for Dataset {
             events: 50,
             ticket_types: 3,
             stock: Stock { min: 50, max: 500 },
+            tickets: None,
             price: None,
             popularity: Popularity::Zipf(1.1),
             scarce_events: None,
@@ -71,6 +75,26 @@ impl Dataset {
     /// The headings that the user has set, which may be none.
     pub fn column_names(&self) -> ColumnNames {
         self.columns.as_deref().cloned().unwrap_or_default()
+    }
+
+    /// The ticket types of all generated events together, without the scarce events.
+    pub fn all_types(&self) -> u64 {
+        u64::from(self.events) * u64::from(self.ticket_types)
+    }
+
+    /// The smallest and the largest stock that a generated ticket type can have.
+    pub fn stock_range(&self) -> Stock {
+        let Some(tickets) = self.tickets else { return self.stock };
+        let types = u32::try_from(self.all_types()).unwrap_or(u32::MAX).max(1);
+        Stock { min: tickets / types, max: tickets.div_ceil(types) }
+    }
+
+    /// The part of `tickets` that one ticket type of one event gets, both counted from 0. The remainder goes to one event after the
+    /// other, so that no event has two tickets more than another.
+    pub fn tickets_of(&self, event: u32, ticket_type: u8) -> Option<u32> {
+        let remainder = u64::from(self.tickets?).checked_rem(self.all_types())?;
+        let position = u64::from(ticket_type) * u64::from(self.events) + u64::from(event);
+        Some(self.stock_range().min + u32::from(position < remainder))
     }
 
     /// The scarce events, described as a shop of their own. It has no events if a catalogue replaces them.

@@ -13,8 +13,12 @@
 //!
 //! A fault may also wait for the recovery from the previous one. A sale that is faster than that recovery is held a little *before* the
 //! fault's point, so that it is running again when it triggers the fault.
+//!
+//! All of this lets a large crowd carry the sale past a point, or trigger a fault long before it. `exact` prevents both, at the price of
+//! fewer transactions in flight.
 
 mod barrier;
+mod exact;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +34,7 @@ use ticketcd_history::{Blob, Revision, nanos};
 use tokio_util::sync::CancellationToken;
 
 use self::barrier::Barrier;
+use self::exact::{ClaimedSeats, Queue};
 
 /// A sale counts as close to a point within a twentieth of its stock.
 const CLOSE_DIVISOR: u64 = 20;
@@ -46,6 +51,7 @@ pub struct SaleGate {
     /// How long claims for the last seats wait for other claims, before they trigger their fault anyway.
     gathering_max: Duration,
     ends_sold_out: bool,
+    has_exact_shares: bool,
     tally: Mutex<Tally>,
     sold_out: CancellationToken,
 }
@@ -69,6 +75,8 @@ struct Point {
     share: Share,
     /// Lifted when the fault waits for nothing but the sale.
     approach: Barrier,
+    /// With exact shares, the purchases for which there is no room before the fault.
+    queue: Queue,
     /// Cancelled when the first claim waits for the fault.
     gathering: CancellationToken,
     reached: CancellationToken,
@@ -93,6 +101,8 @@ struct Tally {
     /// The claims that are in flight or wait for a fault, and those that wait.
     claims: u64,
     waiting_claims: u64,
+    /// With exact shares, this takes the place of `claimed` and of the counts of claims.
+    seats: ClaimedSeats,
 }
 
 #[derive(Debug, Default)]
@@ -105,6 +115,11 @@ impl Tally {
     fn sold(&self) -> u64 {
         self.acknowledged_tickets.saturating_add_signed(self.stored)
     }
+
+    /// How many more tickets may be sold if this purchase joins those in flight.
+    fn added_by(&self, tickets: u64, compared: Option<&Blob>) -> u64 {
+        tickets.saturating_sub(compared.and_then(|key| self.rivals.get(key)).map_or(0, |rivals| rivals.tickets_max))
+    }
 }
 
 impl SaleGate {
@@ -115,12 +130,20 @@ impl SaleGate {
             if !follows {
                 approach.lift();
             }
-            Point { fault, share, approach, gathering: CancellationToken::new(), reached: CancellationToken::new(), passage }
+            Point {
+                fault,
+                share,
+                approach,
+                queue: Queue::default(),
+                gathering: CancellationToken::new(),
+                reached: CancellationToken::new(),
+                passage,
+            }
         };
         let mut points: Vec<Point> = faults.into_iter().map(point).collect();
         points.sort_by_key(|point| point.share);
         let (stock, tally, sold_out) = Default::default();
-        Self { stock, points, gathering_max: timeout, ends_sold_out, tally, sold_out }
+        Self { stock, points, gathering_max: timeout, ends_sold_out, has_exact_shares: false, tally, sold_out }
     }
 
     /// Call this before the first order.
@@ -164,7 +187,10 @@ impl SaleGate {
     /// The seats with these keys have been cancelled.
     pub fn seats_returned<'key>(&self, seats: impl Iterator<Item = &'key Blob>) {
         let mut tally = self.tally.lock();
-        seats.for_each(|seat| _ = tally.claimed.remove(seat));
+        for seat in seats {
+            tally.claimed.remove(seat);
+            tally.seats.put_back(seat);
+        }
     }
 
     fn pending_points(&self) -> impl Iterator<Item = &Point> {
@@ -190,8 +216,11 @@ impl SaleGate {
 
     /// Admits a transaction that claims the seats with these keys. It counts as in flight until the result is dropped.
     pub async fn admit_claim(&self, seats: &[Blob]) -> Admitted<'_> {
+        if self.has_exact_shares {
+            return self.queue_claim(seats).await;
+        }
         self.approach().await;
-        let mut admitted = self.add_in_flight(seats.len() as u64, None).0;
+        let mut admitted = self.add_in_flight(&mut self.tally.lock(), seats.len() as u64, None).0;
         admitted.claim = Some(Claim::Sent);
         self.tally.lock().claims += 1;
         for point in self.pending_points() {
@@ -239,6 +268,9 @@ impl SaleGate {
     /// Triggers the faults whose share is sold. If the sale has stopped at a fault's withheld seats and there are still claims, only
     /// waiting claims trigger that fault. Otherwise, buyers who are stuck behind an earlier fault would miss the race for those seats.
     fn trigger_by_sales(&self, sold: u64, tally: &Tally) {
+        if self.has_exact_shares {
+            return self.advance_queues(sold);
+        }
         for point in self.pending_points() {
             let needed = point.share.of(self.stock());
             let is_left_to_claims = tally.claims > 0 && sold == needed && needed + self.withheld(point) == self.stock();
@@ -256,8 +288,7 @@ impl SaleGate {
     /// Admits any other purchase of this many tickets. Those that compete for the same thing, `compared`, are taken to succeed one at a
     /// time.
     pub async fn admit_rival(&self, tickets: u64, compared: Option<Blob>) -> Admitted<'_> {
-        self.approach().await;
-        let (admitted, reach) = self.add_in_flight(tickets, compared);
+        let (admitted, reach) = self.queue_rival(tickets, compared).await;
         for point in self.pending_points() {
             let (stock, needed) = (self.stock(), point.share.of(self.stock()));
             let is_close = (needed..stock.min(needed.saturating_add(stock / CLOSE_DIVISOR))).contains(&reach);
@@ -273,17 +304,16 @@ impl SaleGate {
     }
 
     /// Also returns how many tickets may be sold once the transactions in flight have ended.
-    fn add_in_flight(&self, tickets: u64, compared: Option<Blob>) -> (Admitted<'_>, u64) {
-        let mut tally = self.tally.lock();
-        let mut added = tickets;
+    fn add_in_flight(&self, tally: &mut Tally, tickets: u64, compared: Option<Blob>) -> (Admitted<'_>, u64) {
+        let added = tally.added_by(tickets, compared.as_ref());
         if let Some(key) = &compared {
             let rivals = tally.rivals.entry(key.clone()).or_default();
-            added = tickets.saturating_sub(rivals.tickets_max);
             rivals.tickets_max += added;
             rivals.transactions += 1;
         }
         tally.in_flight_tickets += added;
-        (Admitted { sale: self, compared, tickets, written_at: None, claim: None }, tally.sold().saturating_add(tally.in_flight_tickets))
+        let admitted = Admitted { sale: self, compared, tickets, written_at: None, is_answered: false, claim: None, seats: Vec::new() };
+        (admitted, tally.sold().saturating_add(tally.in_flight_tickets))
     }
 
     /// The point of a fault, if it has one.
@@ -298,8 +328,12 @@ pub struct Admitted<'sale> {
     compared: Option<Blob>,
     tickets: u64,
     written_at: Option<Revision>,
-    /// `None` unless it claims seats.
+    /// Whether it is known if the transaction was applied.
+    is_answered: bool,
+    /// `None` unless it counts among the claims of `Tally`.
     claim: Option<Claim>,
+    /// The seats that it has entered in `ClaimedSeats`.
+    seats: Vec<Blob>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -310,6 +344,7 @@ enum Claim {
 
 impl Admitted<'_> {
     pub fn end(mut self, outcome: &CallOutcome) {
+        self.is_answered = !matches!(outcome, CallOutcome::Unknown { .. });
         if let CallOutcome::Ok(response) = outcome {
             self.written_at = response.wrote().then_some(response.revision);
         }
@@ -332,6 +367,13 @@ impl Drop for Admitted<'_> {
             tally.claims -= 1;
             tally.waiting_claims -= u64::from(claim == Claim::Waiting);
             self.sale.trigger_by_claims(tally);
+        }
+        if self.sale.has_exact_shares {
+            match self.written_at {
+                Some(_) => tally.seats.sell(&self.seats),
+                None => tally.seats.withdraw(&self.seats, self.is_answered),
+            }
+            self.sale.advance_queues(tally.sold());
         }
     }
 }
@@ -366,7 +408,7 @@ impl SalePoint<'_> {
 
     /// Returns the longest hold.
     fn lift(&self) -> Duration {
-        self.point.approach.lift().max(self.point.passage.lift())
+        self.point.queue.longest_wait().max(self.point.approach.lift()).max(self.point.passage.lift())
     }
 }
 

@@ -185,3 +185,99 @@ fn only_a_sale_that_is_to_sell_out_stops_taking_cancellations() {
     };
     assert_eq!([takes(true, 94), takes(true, 95), takes(false, 100)], [true, false, true]);
 }
+
+mod exact_shares {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicI64, Ordering};
+
+    use tokio::task::{JoinSet, yield_now};
+
+    use super::*;
+
+    /// A stand-in for etcd, which decides a transaction some time after it was sent.
+    #[derive(Default)]
+    struct Hall {
+        taken: Mutex<HashSet<u64>>,
+        revision: AtomicI64,
+    }
+
+    async fn keep_buying(sale: Arc<SaleGate>, hall: Arc<Hall>, buyer: u64, stock: u64, is_by_seat: bool) {
+        for order in 0.. {
+            let free: Vec<u64> = (0..stock).filter(|seat| !hall.taken.lock().contains(seat)).collect();
+            if free.is_empty() {
+                return;
+            }
+            let first = (buyer * 7_919 + order * 104_729) as usize;
+            let seats: HashSet<u64> = (0..=(buyer + order) as usize % 2).map(|next| free[(first + 3 * next) % free.len()]).collect();
+            let keys: Vec<Blob> = seats.iter().map(|seat| Blob::from(format!("seat {seat}"))).collect();
+            let mut admitted = if is_by_seat { sale.admit_claim(&keys).await } else { sale.admit_rival(keys.len() as u64, None).await };
+            for _ in 0..20 {
+                yield_now().await;
+            }
+            let mut taken = hall.taken.lock();
+            admitted.is_answered = true;
+            if taken.is_disjoint(&seats) {
+                taken.extend(seats);
+                admitted.written_at = Some(hall.revision.fetch_add(1, Ordering::Relaxed) + 1);
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn each_fault_comes_at_its_share_whatever_the_size_of_the_crowd() {
+        for (stock, buyers) in [(10, 100), (100, 3), (100, 300), (300, 200)] {
+            for is_by_seat in [true, false] {
+                let shares = ["10%", "25%", "75%", "100%"];
+                let faults = (0..).zip(shares).map(|(number, share)| fault(number, share));
+                let sale = Arc::new(SaleGate::new(faults, LONG, true).with_exact_shares());
+                sale.open(stock);
+                let points = [0, 1, 2, 3].map(|number| sale.point(number).unwrap());
+                let hall = Arc::new(Hall::default());
+                let crowd: JoinSet<()> =
+                    (0..buyers).map(|buyer| keep_buying(sale.clone(), hall.clone(), buyer, stock, is_by_seat)).collect();
+                for (point, share) in points.into_iter().zip(shares) {
+                    point.reached().await;
+                    // A slow fault gives the purchases in flight time to commit.
+                    for _ in 0..100 {
+                        yield_now().await;
+                    }
+                    let sold = hall.taken.lock().len() as u64;
+                    let miss = sold.abs_diff(share.parse::<Share>().unwrap().of(stock));
+                    assert!(miss <= stock / 20 + 2 && sold < stock, "{sold} of {stock} at {share}, {buyers} buyers, by seat: {is_by_seat}");
+                }
+                crowd.join_all().await;
+                assert_eq!(sale.sold(), stock);
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_rival_for_a_claimed_seat_does_not_queue_and_the_wait_of_others_is_reported() {
+        let sale = opened([fault(0, "10%")], 10).with_exact_shares();
+        let point = sale.point(0).unwrap();
+        let _in_flight = claim(&sale, 1).await;
+        let mut queued = claim(&sale, 2);
+        assert!(!is_done(&mut queued).await && is_done(claim(&sale, 1)).await && !is_done(point.reached()).await);
+        assert!(matches!(point.release(), FaultEffect::SaleReached { held: 1.., .. }));
+        assert!(is_done(queued).await);
+    }
+
+    #[tokio::test]
+    async fn a_claim_without_a_response_keeps_its_room_only_for_a_while() {
+        for (patience, is_admitted) in [(LONG, false), (SHORT, true)] {
+            let sale = SaleGate::new([fault(0, "10%")], patience, true).with_exact_shares();
+            sale.open(10);
+            drop(claim(&sale, 1).await);
+            let limit = if is_admitted { LONG } else { SHORT };
+            assert_eq!(timeout(limit, claim(&sale, 2)).await.is_ok(), is_admitted);
+        }
+    }
+
+    #[test]
+    fn a_batch_must_not_jump_over_a_fault() {
+        let sale = opened([fault(0, "50%")], 100).with_exact_shares();
+        assert!(!sale.would_overshoot(54) && sale.would_overshoot(55));
+        drop(sale.point(0));
+        assert!(!sale.would_overshoot(100));
+    }
+}

@@ -251,7 +251,7 @@ fn size_of_sale(plan: &WorkloadPlan<'_>) -> SaleSize {
     let events = f64::from(dataset.events);
     let all_types = events * f64::from(dataset.ticket_types);
     let mean_stock = f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into());
-    SaleSize { events, all_types, tickets: all_types * mean_stock }
+    SaleSize { events, all_types, tickets: dataset.tickets.map_or(all_types * mean_stock, f64::from) }
 }
 
 /// Generates the run's dataset, writes it, and reads it back to verify it. Returns the catalogue of what is for sale.

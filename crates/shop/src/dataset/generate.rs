@@ -228,6 +228,10 @@ fn generated_event(seed: u64, index: u32, spec: &types::Dataset, cents: Option<&
     let date = date(&mut random);
     let mut tickets: Vec<_> =
         TICKET_TYPES.iter().take(usize::from(spec.ticket_types)).map(|kind| ticket(&mut random, kind, spec.stock)).collect();
+    // The stock has been sampled anyway, so that an exact total changes nothing else about the shop of a seed.
+    for (position, ticket) in (0..).zip(&mut tickets) {
+        ticket.total = spec.tickets_of(index, position).map_or(ticket.total, i64::from);
+    }
     // These prices are sampled last, so that setting them changes nothing else about the shop of a seed.
     if let Some(cents) = cents {
         tickets.iter_mut().for_each(|ticket| ticket.price = Cents(random.random_range(cents.clone())));
@@ -328,6 +332,18 @@ mod tests {
         assert_eq!(events(Some(types::Prices { min: 19.99, max: 19.99 })), expected);
         let tickets = events(Some(types::Prices { min: 1.0, max: 1.01 })).into_iter().flat_map(|event| event.kinds);
         assert_eq!(tickets.map(|ticket| ticket.price.0).collect::<BTreeSet<_>>(), [100, 101].into());
+    }
+
+    #[test]
+    fn an_exact_total_is_divided_evenly_and_changes_nothing_but_the_stock() {
+        let events = |spec: &types::Dataset| Dataset::generate(spec, 1, &Keyspace::default()).unwrap().catalogue.events.clone();
+        let prices = |events: &[CatalogueEvent]| Vec::from_iter(events.iter().flat_map(|event| &event.kinds).map(|ticket| ticket.price));
+        for (tickets, expected) in [(1_234, [412, 411, 411]), (9, [3, 3, 3]), (5, [2, 2, 1]), (2, [1, 1, 0])] {
+            let exact = events(&types::Dataset { tickets: Some(tickets), ..small(1, 3) });
+            let totals: Vec<i64> = exact.iter().map(|event| event.kinds.iter().map(|ticket| ticket.total).sum()).collect();
+            assert_eq!(totals, expected);
+            assert_eq!(prices(&exact), prices(&events(&small(1, 3))));
+        }
     }
 
     #[test]

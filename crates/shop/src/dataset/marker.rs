@@ -26,6 +26,8 @@ pub struct Marker {
     stock_min: u32,
     stock_max: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    tickets: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     price: Option<types::Prices>,
     /// The SHA-256 of the events in the user's catalogue, which does not depend on how the file was saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -36,7 +38,7 @@ pub struct Marker {
 impl Marker {
     /// The marker of a dataset that is complete, or is being written.
     pub fn of(dataset: &Dataset, complete: bool) -> Self {
-        let types::Dataset { users, ticket_types, stock, price, .. } = dataset.spec;
+        let types::Dataset { users, ticket_types, stock, tickets, price, .. } = dataset.spec;
         let events = dataset.catalogue.events.len() as u32;
         let catalogue = dataset.spec.listing().map(|listing| to_hex(&Sha256::digest(json(&listing.events).as_bytes())));
         Self {
@@ -47,6 +49,7 @@ impl Marker {
             ticket_types,
             stock_min: stock.min,
             stock_max: stock.max,
+            tickets,
             price,
             catalogue,
             complete,

@@ -132,11 +132,16 @@ impl Batcher {
             if jobs.iter().any(|job| job.attempts >= self.attempts_max) {
                 return refuse_all(jobs, &OrderOutcome::Conflict);
             }
-            let (mut sold, mut tickets): (Vec<OrderKey>, _) = (Vec::with_capacity(jobs.len()), 0);
+            let tickets = jobs.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(job, _)| job.order.tickets()).sum();
+            if jobs.len() > 1 && self.gate.as_ref().is_some_and(|gate| gate.would_overshoot(tickets)) {
+                // Unlike `split`, this says nothing about the size that etcd accepts.
+                let second = jobs.split_off(jobs.len() / 2);
+                return batches.extend([second, jobs]);
+            }
+            let mut sold: Vec<OrderKey> = Vec::with_capacity(jobs.len());
             for (job, _) in jobs.iter_mut().zip(&results).filter(|(_, result)| result.is_ok()) {
                 job.attempts += 1;
                 sold.push(job.order.key);
-                tickets += job.order.tickets();
             }
             let admitted = match &self.gate {
                 Some(gate) => Some(gate.admit_rival(tickets, contested_key(&txn)).await),

@@ -1,0 +1,177 @@
+//! What can be said before a run about how its sale will meet its faults. These are estimates, so the result of a run leaves them out.
+
+use std::time::Duration;
+
+use itertools::Itertools as _;
+use ticketcd_base::settings::limits::EVENTS_MAX;
+use ticketcd_base::settings::types::Popularity;
+use ticketcd_history::names::StrategyName;
+use ticketcd_history::run_info::StockLayout;
+use ticketcd_model::Keyspace;
+use ticketcd_report::numbers::{count, counted};
+use ticketcd_testbed::fault::{Plan, PlannedFault};
+
+use super::run_time::CALIBRATION_SECONDS;
+use super::{ASSUMED_RATE, RunKind, Scenario, time};
+
+/// The orders per second that a small machine sells if buyers don't get in each other's way.
+const SALES_PER_SECOND: f64 = 1_000.0;
+/// The same for each event if its buyers compete for one counter, and for each buyer.
+const CONTESTED_SALES_PER_SECOND: f64 = 50.0;
+const SALES_PER_BUYER_AND_SECOND: f64 = 200.0;
+
+/// A warm-up may sell one ticket in this many.
+const WARM_UP_ONE_IN: f64 = 10.0;
+/// A fault that can miss its share by more than one ticket in this many is not at that share.
+const MISS_ONE_IN: f64 = 20.0;
+
+impl Scenario {
+    /// Warnings about faults that will probably miss the sale. The catalogue must have been read.
+    pub(crate) fn warnings(&self, kind: &RunKind) -> Vec<String> {
+        // Nothing is known about the speed of a user's program.
+        if !self.load.is_to_sell() || (*kind != RunKind::Workload && self.shop.is_none()) {
+            return Vec::new();
+        }
+        // Random faults are left out of the plan, so the seed does not matter.
+        let plan = Plan::generate(&self.faults, None, self.load.duration, 0);
+        [self.sold_out_by_calibration(), self.faults_after_sale(&plan), self.share_out_of_reach(&plan)].into_iter().flatten().collect()
+    }
+
+    /// Says why the faults that wait for the sale can miss their shares, if they can.
+    pub(super) fn share_caveat(&self, kind: &RunKind) -> Option<String> {
+        if !self.faults.iter().any(super::types::ScheduledFault::waits_for_sale) {
+            return None;
+        }
+        let load = &self.load;
+        let tickets = self.tickets_on_sale();
+        let miss = |most: f64| format!("a fault can miss its share by up to {}", counted(most.min(tickets) as u64, "ticket"));
+        let is_noticeable = |most: f64| most > tickets / MISS_ONE_IN;
+        let of_crowd = f64::from(load.buyers) * self.largest_order();
+        if *kind != RunKind::Workload && self.shop.is_none() {
+            Some("Your program's purchases cannot be held back, so a fault comes after its share, and can miss a short sale.".to_owned())
+        } else if load.drivers.is_some() {
+            Some("The purchases of drivers cannot be held back, so a fault comes after its share, and can miss a short sale.".to_owned())
+        } else if !load.exact_shares && is_noticeable(of_crowd) {
+            Some(format!("With load.exact_shares = false, {}.", miss(of_crowd)))
+        } else if is_noticeable(self.largest_order()) {
+            Some(format!("An order cannot be split, so {}.", miss(self.largest_order())))
+        } else {
+            None
+        }
+    }
+
+    /// How many operations a warm-up may have, so that it leaves most of the `stock`. `None` if the load sells nothing.
+    pub(crate) fn warm_up_operations_max(&self, stock: Option<u64>) -> Option<u32> {
+        let load = &self.load;
+        if !load.is_to_sell() {
+            return None;
+        }
+        let orders = stock.map_or_else(|| self.tickets_on_sale(), |stock| stock as f64) / WARM_UP_ONE_IN / self.largest_order();
+        let all_weights: f64 = load.weights().iter().map(|(_, weight)| f64::from(*weight)).sum();
+        // A buyer who has nothing to cancel buys instead.
+        Some((orders.floor() * all_weights / (f64::from(load.mix.purchase) + f64::from(load.mix.cancel))) as u32)
+    }
+
+    /// Whether the warm-up may reach its limit of operations before its time is up.
+    pub(super) fn may_shorten_warm_up(&self) -> bool {
+        let operations = self.load.offered_rate().min(ASSUMED_RATE) * self.load.warm_up.0.as_secs_f64();
+        self.warm_up_operations_max(None).is_some_and(|most| f64::from(most) < operations)
+    }
+
+    /// Whether the last ticket is likely to go before the load's time is up.
+    pub(super) fn sells_out_early(&self) -> bool {
+        self.seconds_to_sell_out(self.load.offered_rate()) < self.load.duration.0.as_secs_f64()
+    }
+
+    /// Whether the buyers' first orders are for more tickets than there are.
+    pub(super) fn has_more_demand_than_stock(&self) -> bool {
+        let mean_order = f64::midpoint(1.0, self.load.types_max.into()) * f64::midpoint(1.0, self.load.quantity_max.into());
+        f64::from(self.load.buyers) * mean_order > self.tickets_on_sale()
+    }
+
+    fn largest_order(&self) -> f64 {
+        f64::from(self.load.types_max) * f64::from(self.load.quantity_max)
+    }
+
+    /// The tickets of the ordinary events. For a range of stock, this is the mean.
+    fn tickets_on_sale(&self) -> f64 {
+        let dataset = &self.dataset;
+        let generated = dataset.all_types() as f64 * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into());
+        dataset.listing().map_or(dataset.tickets.map_or(generated, f64::from), |listing| listing.ticket_count() as f64)
+    }
+
+    fn operations_to_sell_out(&self) -> f64 {
+        self.load.workload_settings().operations_to_sell_out(&self.workload_plan(0, &Keyspace::default()))
+    }
+
+    /// How long a small machine needs for the whole stock without faults, if the buyers offer this many operations per second.
+    fn seconds_to_sell_out(&self, offered_rate: f64) -> f64 {
+        let strategy = &self.load.strategy;
+        let events = self.dataset.listing().map_or(self.dataset.events, |listing| listing.events.len() as u32).min(EVENTS_MAX);
+        let is_contested = strategy.layout() != StockLayout::Seated
+            && !matches!(StrategyName::from(strategy.name()), StrategyName::Batched | StrategyName::Naive);
+        let of_events = if is_contested { f64::from(events) * CONTESTED_SALES_PER_SECOND } else { f64::INFINITY };
+        let sales_rate = SALES_PER_SECOND.min(of_events).min(f64::from(self.load.buyers) * SALES_PER_BUYER_AND_SECOND);
+        // The least popular event sells out last. Until then, most orders are quickly refused.
+        let orders_per_sale = match self.dataset.popularity {
+            Popularity::Zipf(exponent) => {
+                (1..=events).map(|rank| (f64::from(events) / f64::from(rank)).powf(exponent)).sum::<f64>() / f64::from(events)
+            }
+            Popularity::Uniform => 1.0,
+        };
+        let operations = self.operations_to_sell_out();
+        (operations / sales_rate).max(operations * orders_per_sale / offered_rate.min(ASSUMED_RATE))
+    }
+
+    fn sold_out_by_calibration(&self) -> Option<String> {
+        (self.load.arrivals.has_share() && self.seconds_to_sell_out(f64::INFINITY) < CALIBRATION_SECONDS).then(|| {
+            format!(
+                "The calibration of the rate will probably sell all {} before the load begins. Sell more tickets (--tickets), or run with \
+                 a rate in operations per second (--rate).",
+                counted(self.tickets_on_sale() as u64, "ticket")
+            )
+        })
+    }
+
+    fn faults_after_sale(&self, plan: &Plan) -> Option<String> {
+        let selling = Duration::try_from_secs_f64(self.seconds_to_sell_out(self.load.offered_rate())).ok()?;
+        // The sale may stand still during each fault that meets it.
+        let waits_for_sale = |fault: &PlannedFault| fault.when.as_ref().is_some_and(|trigger| trigger.sold().is_some());
+        let mut end = plan
+            .faults
+            .iter()
+            .filter(|fault| waits_for_sale(fault))
+            .map(|fault| fault.inject.lasts())
+            .fold(selling, Duration::saturating_add);
+        let mut late = Vec::new();
+        for (number, fault) in (1..).zip(&plan.faults).filter(|(_, fault)| !waits_for_sale(fault)) {
+            if fault.due <= end {
+                end = end.saturating_add(fault.inject.lasts());
+            } else if fault.miss != ticketcd_history::fault::Miss::Allowed {
+                late.push(format!("fault {number} at {}", time(fault.due)));
+            }
+        }
+        let random = self.random_faults.as_ref().filter(|random| !random.may_miss && random.from.0 + random.every_min.0 / 2 > end);
+        late.extend(random.map(|_| "the first random fault".to_owned()));
+        let first = late.first()?;
+        let others = if late.len() > 1 { format!(" and {} more", count(late.len() as u64 - 1)) } else { String::new() };
+        Some(format!(
+            "The sale will probably be over within {}, before {first}{others}. A fault that comes after the sale tests nothing. Give \
+             it a share of the sale, as in --fault 'kill leader at 50%' or when.event.sold = \"50%\", or sell more tickets (--tickets).",
+            time(Duration::from_secs_f64(end.as_secs_f64().ceil()).min(self.load.duration.0))
+        ))
+    }
+
+    fn share_out_of_reach(&self, plan: &Plan) -> Option<String> {
+        const PARTS: u64 = 1_000_000;
+        let offered = self.load.offered_rate().min(ASSUMED_RATE) * self.load.duration.0.as_secs_f64();
+        let reach = offered / self.operations_to_sell_out();
+        let beyond = plan.sale_points().filter(|(_, share)| share.of(PARTS) as f64 > reach * PARTS as f64);
+        let (index, share) = beyond.sorted_by_key(|(_, share)| *share).next()?;
+        Some(format!(
+            "The load will probably end before {share} of the tickets are sold, so fault {} would not come. Sell fewer tickets \
+             (--tickets), use a longer --duration, or give the fault a time.",
+            index + 1
+        ))
+    }
+}
