@@ -11,6 +11,7 @@ mod golden;
 mod hostile_scenarios;
 mod net;
 mod orders;
+mod own_sale;
 mod published_interfaces;
 mod screens;
 #[allow(dead_code, unused_imports, reason = "these tests need only a part of it")]
