@@ -58,6 +58,7 @@ mod mixed_releases;
 mod neighbour;
 mod objectives;
 mod ordinary_user;
+mod own_sale;
 mod pages;
 mod portable;
 mod protocol;
