@@ -108,6 +108,8 @@ pub(super) enum InterventionError {
     NoTarget(NoTarget),
     #[error(transparent)]
     QuorumAtRisk(QuorumRisk),
+    #[error("it cannot overlap another fault that is still going on")]
+    OtherFault,
     #[error("the members were started on ordinary disks, because the scenario has no disk fault of its own")]
     NoDisks,
     #[error("the load has not begun")]
@@ -277,6 +279,7 @@ impl Page {
         let number = responded.await.map_err(|_| InterventionError::LoadOver)?.map_err(|rejection| match rejection {
             Rejection::NoTarget(reason) => InterventionError::NoTarget(reason),
             Rejection::QuorumAtRisk(risk) => InterventionError::QuorumAtRisk(risk),
+            Rejection::OtherFault => InterventionError::OtherFault,
         })?;
         self.state.lock().lasts.insert(number, lasts);
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ticketcd_testbed::fault::Plan;
+use ticketcd_testbed::fault::{Plan, check_named_releases};
 
 use super::planned::PlannedRun;
 use super::{Preflight, RunError, RunOptions, inspect, kubernetes, launcher, note_left_out, prepare};
@@ -46,6 +46,7 @@ pub async fn dry_run(options: RunOptions) -> Result<DryRun, RunError> {
         note_left_out(&run.skip_unavailable(&capabilities));
         run.check_capabilities(&capabilities)?;
         check_files_exist(&run.options.scenario)?;
+        check_named_releases(&run.plan, &run.options.scenario.cluster).map_err(|error| RunError::Releases(error.into()))?;
         None
     } else {
         let prepared = prepare(&mut run, None).await?;

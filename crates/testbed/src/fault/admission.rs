@@ -24,6 +24,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 pub enum Rejection {
     NoTarget(NoTarget),
     QuorumAtRisk(QuorumRisk),
+    /// It cannot overlap a fault that is still going on.
+    OtherFault,
 }
 
 /// The time for which a fault keeps asking whether it may block its members.

@@ -10,7 +10,7 @@ use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep, NotInje
 use ticketcd_history::{MemberIndex, Nanos};
 use tokio::sync::watch;
 
-use super::{Aim, FaultExecutor, ResolvedTarget, Scope};
+use super::{Aim, FaultExecutor, Interference, ResolvedTarget, Scope};
 use crate::testbed::{Capabilities, Capability, MissingCapability};
 
 /// Work that is in progress.
@@ -34,6 +34,11 @@ pub trait Fault: Send + Sync {
     /// How long it is active before it is healed. Zero for a fault that needs no healing.
     fn lasts(&self) -> Duration {
         self.facts().lasts
+    }
+
+    /// How it can get in the way of other faults, which decides whether they wait for each other.
+    fn interference(&self) -> Interference {
+        Interference::of(self.aim())
     }
 
     /// The members of an existing cluster that it keeps from responding.

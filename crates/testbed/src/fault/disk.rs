@@ -10,7 +10,7 @@ use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, ProcessOperation};
 use ticketcd_history::nanos;
 
-use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget, Scope};
+use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Interference, Pending, ResolvedTarget, Scope};
 use crate::testbed::{Capabilities, Capability, DiskCounts, DiskState, Refusal};
 
 /// How long a member that could not write may take to exit after the fault: it logs why first.
@@ -66,6 +66,14 @@ impl Fault for Disk {
         }
     }
 
+    /// Nothing can be restored onto a disk that refuses writes.
+    fn interference(&self) -> Interference {
+        match self.trouble {
+            DiskTrouble::SlowSync(_) | DiskTrouble::SlowDatabase(_) => Interference::Processes,
+            DiskTrouble::NearlyFull | DiskTrouble::Full | DiskTrouble::IoErrors => Interference::Operation,
+        }
+    }
+
     /// etcd acknowledges what is synced, and exits when it cannot write.
     fn survivable(&self, testbed: &Capabilities) -> bool {
         testbed.syncs_writes
@@ -88,18 +96,16 @@ impl Fault for Disk {
         for member in target.members {
             let Ok(control) = executor.testbed.member(member) else { continue };
             let Ok(disk) = control.disk() else { continue };
-            if refuses {
-                control.expect_end(true);
-            }
+            let tolerance = refuses.then(|| control.tolerate_exits());
             let before = disk.counts();
             disk.demand(executor.fault, state);
-            disks.push((member, control, disk, before));
+            disks.push((member, control, disk, before, tolerance));
         }
         let members: Vec<_> = disks.iter().map(|(member, ..)| *member).collect();
         let actions = members.iter().map(|member| FaultAction::Disk { member: *member, change }).collect();
         let heal = Box::pin(async move {
             let mut healing = Healing::default();
-            for (member, control, disk, before) in disks {
+            for (member, control, disk, before, tolerance) in disks {
                 disk.withdraw(executor.fault);
                 healing.actions.push(FaultAction::Disk { member, change: DiskChange::Restored });
                 let DiskCounts { delayed_syncs, refused_writes } = disk.counts();
@@ -111,7 +117,7 @@ impl Fault for Disk {
                         // It usually has exited long ago.
                         let _ = tokio::time::timeout(EXIT_TIMEOUT, control.await_exit()).await;
                     }
-                    control.expect_end(false);
+                    drop(tolerance);
                     if !control.is_running() {
                         healing.effects.push(FaultEffect::ProcessEnded { member, times: 1 });
                         healing.actions.push(FaultAction::Process(executor.clone().apply(member, ProcessOperation::Start).await));

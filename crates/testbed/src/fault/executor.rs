@@ -17,6 +17,7 @@ use super::Instances;
 use super::links::{Links, both_ways};
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
+use super::turns::Turns;
 use crate::net::LinkState;
 use crate::release::EtcdBinary;
 use crate::testbed::{Cluster, Termination, Testbed, TestbedError};
@@ -47,6 +48,7 @@ pub struct FaultExecutor {
     pub(super) keys: Keyspace,
     /// The settings of the members.
     pub(super) cluster: Arc<Cluster>,
+    pub(super) turns: Turns,
     ownership: Arc<Mutex<FaultOwnership>>,
     /// One operation on a process at a time, so that a start does not meet a kill half-way.
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
@@ -71,6 +73,7 @@ impl FaultExecutor {
             maintainer: None,
             keys: Keyspace::default(),
             cluster: Arc::default(),
+            turns: Turns::default(),
             ownership: Arc::default(),
             member_locks,
             recovering: Arc::default(),
@@ -97,7 +100,9 @@ impl FaultExecutor {
         let health = |member: MemberIndex| {
             let is_running = !self.is_other_recovering() && self.testbed.member(member).is_ok_and(|control| control.is_running());
             let is_responding = Some(member) == cause || view.member(member).is_some_and(|entry| entry.responding);
-            ownership.health(member, is_running, is_responding)
+            // A paused survivor could not be shut down cleanly.
+            let is_unfit = matches!(aim, Aim::Survivor(_)) && ownership.has(member, Claim::Paused);
+            ownership.health(member, is_running && !is_unfit, is_responding)
         };
         let health: Vec<_> = self.testbed.members().map(health).collect();
         // The view is a moment old: it may still show a leader that another fault has just killed.

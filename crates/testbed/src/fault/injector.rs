@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::quorum::Reservation;
-use ticketcd_client::etcd::sampler::{NotInTime, View, await_view};
+use ticketcd_client::etcd::sampler::{View, await_view};
 use ticketcd_client::gate::{SaleGate, SalePoint};
 use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
-use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NotInjected, NotRecovered};
+use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use ticketcd_model::Keyspace;
@@ -25,12 +25,13 @@ use super::effects::Effects;
 use super::executor::FaultExecutor;
 use super::plan::{Plan, PlannedFault};
 use super::target::{Aim, ResolvedTarget};
+use super::turns::{LOOK_INTERVAL, Obstacle, Turn};
 use super::{Inject, Instances, Repetition};
 use crate::protocol::log_lines::LogLines;
 use crate::protocol::trigger::{Fired, Trigger, TriggerEvent};
 use crate::testbed::Testbed;
 
-/// How long a fault that is due waits for its target: an election after another fault takes up to a few seconds.
+/// How long a fault that is due waits for its target once no other fault is going on: an election takes up to a few seconds.
 const TARGET_WAIT: Duration = Duration::from_secs(10);
 
 /// How long the cluster may take to recover once no fault is active.
@@ -113,7 +114,7 @@ pub struct Injector {
     /// Heals every fault that is in force.
     heal: watch::Sender<()>,
     /// Exclusive faults take turns. Otherwise all that wait for a leader would hit the first one together.
-    turn: Mutex<()>,
+    exclusion: Mutex<()>,
     has_given_up: AtomicBool,
     /// How many faults were added to the plan while the load ran. They are numbered after the planned faults.
     added: parking_lot::Mutex<u32>,
@@ -127,7 +128,9 @@ struct Ready<'injector> {
     /// Purchases are held in the same way.
     sale_point: Option<SalePoint<'injector>>,
     /// Kept until it is healed.
-    turn: Option<MutexGuard<'injector, ()>>,
+    exclusion: Option<MutexGuard<'injector, ()>>,
+    /// Kept until the cluster has recovered from it.
+    turn: Turn,
     /// Its members on an existing cluster, which count as blocked until it is healed.
     reservation: Option<Reservation>,
     /// When the state that it responds to arose. The fault counts from then.
@@ -138,9 +141,26 @@ struct Ready<'injector> {
 }
 
 impl Ready<'_> {
-    fn new(target: ResolvedTarget) -> Self {
-        Self { target, fired: None, sale_point: None, turn: None, reservation: None, arose: None, repetition: None, miss: Miss::Forbidden }
+    fn new(target: ResolvedTarget, turn: Turn) -> Self {
+        Self {
+            target,
+            fired: None,
+            sale_point: None,
+            exclusion: None,
+            turn,
+            reservation: None,
+            arose: None,
+            repetition: None,
+            miss: Miss::Forbidden,
+        }
     }
+}
+
+/// A fault that was added to the plan while the load ran.
+struct Added {
+    fault: u32,
+    target: ResolvedTarget,
+    reservation: Option<Reservation>,
 }
 
 /// The cluster has recovered from an injection.
@@ -217,7 +237,7 @@ impl Injector {
             ends,
             in_force: watch::Sender::new(0),
             heal: watch::Sender::new(()),
-            turn: Mutex::new(()),
+            exclusion: Mutex::new(()),
             has_given_up: AtomicBool::new(false),
             added: parking_lot::Mutex::new(0),
         })
@@ -291,10 +311,12 @@ impl Injector {
                 continue;
             };
             // A fault that is rejected is reported to the caller, and does not count as a fault of the run.
-            let added = self.add(&inject, first, self.sink.now()).await;
+            let turn = self.executor.turns.queue(inject.interference());
+            let added = self.add(&inject, &turn, first, self.sink.now()).await;
             // Who asked may have gone.
-            let _ = response.send(added.as_ref().map(|(fault, _)| *fault).map_err(Rejection::clone));
-            let Ok((fault, ready)) = added else { continue };
+            let _ = response.send(added.as_ref().map(|added| added.fault).map_err(Rejection::clone));
+            let Ok(Added { fault, target, reservation }) = added else { continue };
+            let ready = Ready { reservation, ..Ready::new(target, turn) };
             let injector = Arc::clone(self);
             faults.spawn(async move { injector.inject(fault, &inject, ready, &injector.ends.load_over).await });
         }
@@ -305,20 +327,38 @@ impl Injector {
     async fn repeat(&self, inject: &Inject, mut previous: Recovered, first: u32) -> bool {
         while let Some(repetition) = previous.next.filter(|next| next.is_wanted() && !self.ends.load_over.is_cancelled()) {
             let Some(Ok(arose)) = self.ends.cancel.run_until_cancelled(self.await_state(inject)).await else { break };
-            let Ok((fault, ready)) = self.add(inject, first, arose.unwrap_or_else(|| self.sink.now())).await else { break };
-            let ready = Ready { arose, repetition: Some(repetition), miss: Miss::Allowed, ..ready };
+            let turn = self.executor.turns.queue(inject.interference());
+            let Some(Added { fault, target, reservation }) = self.add_in_turn(inject, &turn, first, arose).await else { break };
+            let ready = Ready { reservation, arose, repetition: Some(repetition), miss: Miss::Allowed, ..Ready::new(target, turn) };
             let Some(recovered) = self.inject(fault, inject, ready, &self.ends.load_over).await else { return false };
             previous = recovered;
         }
         true
     }
 
-    /// Adds a fault to the plan under the next free number from `first` on, if it can be injected now. Returns the number too.
-    async fn add(&self, inject: &Inject, first: u32, due: Nanos) -> Result<(u32, Ready<'static>), Rejection> {
+    /// Adds a repetition to the plan as soon as no other fault is in its way, unless the load ends first.
+    async fn add_in_turn(&self, inject: &Inject, turn: &Turn, first: u32, arose: Option<Nanos>) -> Option<Added> {
+        loop {
+            match self.add(inject, turn, first, arose.unwrap_or_else(|| self.sink.now())).await {
+                Err(Rejection::OtherFault) => tokio::time::sleep(LOOK_INTERVAL).await,
+                added => return added.ok(),
+            }
+            if self.ends.load_over.is_cancelled() || self.ends.cancel.is_cancelled() {
+                return None;
+            }
+        }
+    }
+
+    /// Adds a fault to the plan under the next free number from `first` on, if it can be injected now.
+    async fn add(&self, inject: &Inject, turn: &Turn, first: u32, due: Nanos) -> Result<Added, Rejection> {
         let (fault, target) = {
             let mut added = self.added.lock();
             let fault = first + *added;
-            let target = self.executor.of_fault(fault).resolve(inject.aim(), &self.view.borrow(), None).map_err(Rejection::NoTarget)?;
+            let resolve = || self.executor.of_fault(fault).resolve(inject.aim(), &self.view.borrow(), None);
+            let target = turn.begin(resolve).map_err(|obstacle| match obstacle {
+                Obstacle::OtherFault => Rejection::OtherFault,
+                Obstacle::NoTarget { reason, .. } => Rejection::NoTarget(reason),
+            })?;
             *added += 1;
             (fault, target)
         };
@@ -333,7 +373,7 @@ impl Injector {
             Rejection::QuorumAtRisk(risk)
         })?;
         self.record_planned(fault, inject, Duration::from_nanos(due.saturating_sub(self.measurement_began))).await;
-        Ok((fault, Ready { reservation, ..Ready::new(target) }))
+        Ok(Added { fault, target, reservation })
     }
 
     /// Waits for the state that a fault responds to, if it has one, and returns when the state arose.
@@ -448,6 +488,7 @@ impl Injector {
             tokio::time::sleep_until(due).await;
             Ok::<_, NotInjected>(())
         };
+        let mut was_due = false;
         let resolved = async {
             // The state may arise before the fault is due.
             let ((), arose) = tokio::try_join!(due, self.await_state(&planned.inject))?;
@@ -459,12 +500,13 @@ impl Injector {
                 (None, Some(trigger)) => Some(self.triggered(trigger.generated(self.executor.seed, fault)).await?),
                 (None, None) => None,
             };
+            was_due = true;
             // Bounded, so that the waits of many faults do not add up on a cluster that has no leader any more.
             let patience = self.sink.stretched(TARGET_WAIT) + self.executor.testbed.loading_time();
-            let turn = if planned.is_exclusive { timeout(patience, self.turn.lock()).await.ok() } else { None };
+            let exclusion = if planned.is_exclusive { timeout(patience, self.exclusion.lock()).await.ok() } else { None };
             let cause = fired.as_ref().map(|fired| fired.member);
             let ready = self.await_target(fault, &planned.inject, cause, patience).await?;
-            Ok(Ready { fired, turn, arose, miss: planned.miss, ..ready })
+            Ok(Ready { fired, exclusion, arose, miss: planned.miss, ..ready })
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
@@ -484,7 +526,13 @@ impl Injector {
                 // It may have been stopped while it was looking at the cluster, with its target already claimed.
                 self.executor.of_fault(fault).release_all();
                 self.record_effects(fault, Vec::from_iter(sale_point.and_then(SalePoint::abandon))).await;
-                self.record(fault, self.sink.now(), FaultStage::NotInjected(reason)).await;
+                let now = self.sink.now();
+                // A fault that has waited for others until the load ended is excused like one that comes after the load.
+                if was_due && reason == NotInjected::LoadOver && planned.miss != Miss::Forbidden {
+                    let assessment = Assessment { from: now, until: now, had_effect: false, miss: planned.miss };
+                    self.record(fault, now, FaultStage::Assessed(assessment)).await;
+                }
+                self.record(fault, now, FaultStage::NotInjected(reason)).await;
                 None
             }
         }
@@ -499,26 +547,56 @@ impl Injector {
         target_wait: Duration,
     ) -> Result<Ready<'static>, NotInjected> {
         let executor = self.executor.of_fault(fault);
-        let patience = executor.patience();
+        let turn = executor.turns.queue(inject.interference());
+        let mut patience = None;
         loop {
-            let resolve = |view: &View| executor.resolve(inject.aim(), view, cause);
-            let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
-            let target = await_view(&mut self.view.clone(), target_wait, resolve).await.map_err(late)?;
+            let target = self.await_turn(&turn, target_wait, |view| executor.resolve(inject.aim(), view, cause)).await?;
+            let patience = patience.get_or_insert_with(|| executor.patience());
             let risk = match executor.admit(inject.blocked(), &target.members).await {
-                Ok(reservation) => return Ok(Ready { reservation, ..Ready::new(target) }),
+                Ok(reservation) => return Ok(Ready { reservation, ..Ready::new(target, turn) }),
                 Err(risk) => risk,
             };
             // Another member may have the role by the next look.
             executor.release_all();
+            turn.wait_again();
             if !patience.await_next_look(&self.ends.load_over).await {
                 return Err(NotInjected::QuorumAtRisk(risk));
             }
         }
     }
 
+    /// Waits until no other fault is in the way, and `resolve` finds the target. Other faults may delay that for as long as the load
+    /// runs, so `target_wait` counts only from their end.
+    async fn await_turn(
+        &self,
+        turn: &Turn,
+        target_wait: Duration,
+        resolve: impl Fn(&View) -> Result<ResolvedTarget, NoTarget>,
+    ) -> Result<ResolvedTarget, NotInjected> {
+        let mut view = self.view.clone();
+        let mut undisturbed_since = Instant::now();
+        loop {
+            let begun = turn.begin(|| resolve(&view.borrow_and_update()));
+            match begun {
+                Ok(target) => return Ok(target),
+                Err(Obstacle::NoTarget { reason, is_during_fault: false }) => {
+                    if undisturbed_since.elapsed() >= target_wait {
+                        return Err(NotInjected::NoTarget { reason, waited: nanos(undisturbed_since.elapsed()) });
+                    }
+                }
+                Err(_) if self.ends.load_over.is_cancelled() => return Err(NotInjected::LoadOver),
+                Err(_) => undisturbed_since = Instant::now(),
+            }
+            tokio::select! {
+                Ok(()) = view.changed() => {}
+                () = tokio::time::sleep(LOOK_INTERVAL) => {}
+            }
+        }
+    }
+
     /// One fault from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
     async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> Option<Recovered> {
-        let Ready { target, fired, sale_point, turn, reservation, arose, repetition, miss } = ready;
+        let Ready { target, fired, sale_point, exclusion, turn, reservation, arose, repetition, miss } = ready;
         let mut executor = self.executor.of_fault(fault);
         executor.may_miss = miss == Miss::Allowed;
         executor.blocked = inject.blocked();
@@ -543,6 +621,7 @@ impl Injector {
                 return None;
             }
         };
+        turn.injected();
         let from = self.sink.now();
         // An instance is hit when it has been chosen, which may take a while.
         let at = if matches!(inject.aim(), Aim::Instances(_)) { from } else { at };
@@ -575,7 +654,8 @@ impl Injector {
             if injection.works_while_healing { self.watch_until(injection.heal, fault, &mut effects).await } else { injection.heal.await };
         let was_alone = began_alone && others.has_changed().is_ok_and(|has_changed| !has_changed);
         drop(in_force);
-        drop(turn);
+        drop(exclusion);
+        turn.healed();
         drop(reservation);
         let is_complete = healing.is_complete();
         // Another fault may be meant to interrupt a step. Without one, the run did not measure what it was asked to.

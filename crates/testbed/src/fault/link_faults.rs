@@ -10,11 +10,14 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_history::fault::{FaultAction, FaultEffect, LinkChange, RaftMessage};
 use ticketcd_history::nanos;
 
-use super::{Facts, Fault, FaultExecutor, Healing, Injected, Injection, LinkSet, Pending, ResolvedTarget, Scope};
+use super::{Facts, Fault, FaultExecutor, Healing, Injected, Injection, Interference, LinkSet, Pending, ResolvedTarget, Scope};
 use crate::net::{Flow, Link, LinkState, LinkTable};
 
 /// More is no congestion: a link that loses nearly everything is cut.
 const LOSS_PERCENT_MAX: u32 = 90;
+
+/// A member can still join a cluster over links with this delay, which is far below the time that etcd gives its peers to respond.
+const HARMLESS_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// Adds latency to links.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -45,6 +48,10 @@ impl Fault for Latency {
 
     fn facts(&self) -> Facts<'_> {
         self.on.facts(self.lasts.0)
+    }
+
+    fn interference(&self) -> Interference {
+        if self.delay.0 + self.jitter.0 <= HARMLESS_DELAY_MAX { Interference::None } else { Interference::of(self.aim()) }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {

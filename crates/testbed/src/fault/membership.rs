@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::process_faults::take_down;
 use super::settings::{Scope, one_second};
-use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
+use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Interference, Pending, ResolvedTarget};
 use crate::testbed::{Capability, Route, Testbed};
 
 /// The fewest members of which one can be removed while it is down.
@@ -164,6 +164,10 @@ impl Fault for NewDisk {
         Facts { aim: Aim::Alone(self.target), lasts: self.rejoin_after.0, needs: &[Capability::Rejoin, Capability::Kill], footprint: None }
     }
 
+    fn interference(&self) -> Interference {
+        Interference::Membership
+    }
+
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
             let others = clients(&executor.testbed, &target.members).await;
@@ -179,7 +183,7 @@ impl Fault for NewDisk {
                 _ => take_down(executor.clone(), target.members, ProcessOperation::Kill).await?,
             };
             // Without a response it may be removed all the same, and healing makes sure of it.
-            let removed = ask(&others, |client| remove(client, member)).await;
+            let removed = ask_despite_partition(&executor, &others, |client| remove(client, member)).await;
             injection.actions.push(action(member, MembershipChange::Remove, &removed));
             injection.heal = Box::pin(async move {
                 let mut healing = Healing::default();
@@ -226,7 +230,23 @@ async fn ask<'a, Member, T, Refusal: Display, Asked: Future<Output = Result<T, R
     ask_for(REFUSING_MAX, clients, request).await
 }
 
-/// The same with another time limit.
+/// The same, but a refusal during a partition is not final: etcd is right to refuse then, so it is asked again once the links are intact.
+async fn ask_despite_partition<'a, T, Asked: Future<Output = Result<T, ClientError>>>(
+    executor: &FaultExecutor,
+    clients: &'a [(MemberIndex, Client)],
+    request: impl Fn(&'a Client) -> Asked,
+) -> Result<T, ActionFailure> {
+    let were_links_cut = executor.turns.are_links_cut();
+    match ask(clients, &request).await {
+        Err(_) if were_links_cut => {
+            executor.turns.await_intact_links().await;
+            ask(clients, &request).await
+        }
+        asked => asked,
+    }
+}
+
+/// The same as [`ask`], with another time limit.
 async fn ask_for<'a, Member, T, Refusal: Display, Asked: Future<Output = Result<T, Refusal>>>(
     patience: Duration,
     clients: &'a [(MemberIndex, Member)],
@@ -272,12 +292,14 @@ pub(super) async fn join(
     let Healing { actions, effects } = healing;
     let others = &clients(&executor.testbed, &[member]).await;
     let peer_url = executor.testbed.member(member)?.peer_url().ok_or(ActionFailure::NoSuchMember)?;
-    ask(others, |client| remove(client, member)).await.inspect_err(|failure| {
+    ask_despite_partition(executor, others, |client| remove(client, member)).await.inspect_err(|failure| {
         actions.push(action::<()>(member, MembershipChange::Remove, &Err(failure.clone())));
     })?;
-    let added = ask(others, |client| add(client, peer_url.clone(), as_voter)).await;
+    let added = ask_despite_partition(executor, others, |client| add(client, peer_url.clone(), as_voter)).await;
     actions.push(action(member, if as_voter { MembershipChange::AddVoter } else { MembershipChange::AddLearner }, &added));
     let id = added?;
+    // etcd exits if it cannot reach the cluster that it is to join. No further partition can begin during this fault.
+    executor.turns.await_intact_links().await;
     if readdress {
         let updated = ask(others, |client| client.readdress(id, vec![peer_url.clone()], REQUEST_TIMEOUT));
         actions.push(action(member, MembershipChange::Readdress, &updated.await));

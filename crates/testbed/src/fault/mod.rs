@@ -9,7 +9,8 @@
 //!
 //! A fault is a value that implements [`Fault`]; `table` lists them all. Faults may overlap, so the
 //! operations that they are made of, those of [`FaultExecutor`], keep count: a member is resumed when the last pause ends, a
-//! link opens when the last demand on it is withdrawn. The recipe for another one is in `docs/architecture.md`.
+//! link opens when the last demand on it is withdrawn. Faults that cannot overlap take turns, by their [`Interference`].
+//! The recipe for another fault is in `docs/architecture.md`.
 
 mod admission;
 mod definition;
@@ -22,9 +23,11 @@ mod links;
 mod ownership;
 mod plan;
 mod release_order;
+mod sequence;
 pub mod settings;
 mod table;
 mod target;
+mod turns;
 
 // The faults themselves; the table names them.
 mod corruption;
@@ -52,11 +55,12 @@ pub use link_set::{Direction, LinkSet, Pair};
 pub use links::isolating;
 pub use membership::{grow, make_leader};
 pub use plan::{Follows, Plan, PlannedFault, UnavailableFault, trigger_available};
-pub use release_order::{ReleaseOrderError, check_releases, replacements};
+pub use release_order::{ReleaseOrderError, check_named_releases, check_releases, replacements};
 pub use restore::{RestoreError, prepare_restores};
 pub use settings::Scope;
 pub use table::*;
 pub use target::{Aim, Claim, ResolvedTarget};
+pub use turns::Interference;
 
 #[deprecated(note = "renamed to `FaultGenerator`")]
 pub type Draws<'a> = FaultGenerator<'a>;

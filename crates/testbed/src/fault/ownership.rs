@@ -48,7 +48,7 @@ impl FaultOwnership {
         self.0.retain(|(claimed, claim, _)| *claimed != member || *claim == Claim::Down);
     }
 
-    fn has(&self, member: MemberIndex, claim: Claim) -> bool {
+    pub(super) fn has(&self, member: MemberIndex, claim: Claim) -> bool {
         self.0.iter().any(|(claimed, as_what, _)| *claimed == member && *as_what == claim)
     }
 }

@@ -156,7 +156,7 @@ pub fn trigger_available(trigger: Option<&Trigger>, testbed: &Capabilities) -> R
 }
 
 /// The faults of a timetable, in its order.
-fn in_sequence(timetable: &[ScheduledFault]) -> Vec<PlannedFault> {
+pub(super) fn in_sequence(timetable: &[ScheduledFault]) -> Vec<PlannedFault> {
     let mut faults: Vec<PlannedFault> = Vec::with_capacity(timetable.len());
     for fault in timetable {
         let previous = faults.last().filter(|_| fault.after_previous);

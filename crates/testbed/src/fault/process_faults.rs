@@ -377,7 +377,7 @@ async fn crash(executor: FaultExecutor, members: Vec<MemberIndex>, every: Durati
             return Healing { effects, ..undo(executor, members, ProcessOperation::Start).await };
         }
         for action in executor.all(&members, ProcessOperation::Kill).await {
-            *crashes.entry(action.member).or_default() += u32::from(action.result.is_ok());
+            *crashes.entry(action.member).or_default() += u32::from(action.result == ActionResult::Succeeded(ActionOutcome::Done));
         }
     }
 }

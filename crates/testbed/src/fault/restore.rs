@@ -18,7 +18,9 @@ use ticketcd_history::{MemberIndex, nanos, restore};
 use super::membership::{Joining, join};
 use super::process_faults::ended_by;
 use super::settings::{Scope, one_second};
-use super::{Aim, Facts, Fault, FaultExecutor, Healing, Inject, Injected, Injection, Pending, Plan, PlannedFault, ResolvedTarget};
+use super::{
+    Aim, Facts, Fault, FaultExecutor, Healing, Inject, Injected, Injection, Interference, Pending, Plan, PlannedFault, ResolvedTarget,
+};
 use crate::release::{self, Etcdutl, ReleaseError, Version};
 use crate::testbed::recovery::Backup;
 use crate::testbed::{Capability, Cluster, PerMember};
@@ -46,6 +48,10 @@ impl Fault for SaveSnapshot {
 
     fn facts(&self) -> Facts<'_> {
         Facts { aim: Aim::Serving(self.target), lasts: Duration::ZERO, needs: &[Capability::Restore], footprint: None }
+    }
+
+    fn interference(&self) -> Interference {
+        Interference::Backup
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {

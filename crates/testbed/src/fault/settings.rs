@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::limits;
@@ -10,7 +11,9 @@ use ticketcd_base::settings::units::{Share, Span, Target};
 use ticketcd_history::quantity::count;
 use ticketcd_history::restore::RESTORES_MAX;
 
-use super::Inject;
+use super::plan::in_sequence;
+use super::sequence::{check_waits, is_due_before};
+use super::{Inject, PlannedFault};
 use crate::protocol::trigger::{Trigger, TriggerEvent};
 
 /// Random faults are at least this far apart, even if the scenario asks for less. This limits how many a run can have.
@@ -106,6 +109,7 @@ fn two_seconds() -> Span {
 
 /// Whether a timetable makes sense for a load that lasts this long, on a cluster of this many members.
 pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) -> Checked {
+    let planned = in_sequence(timetable);
     for (index, fault) in timetable.iter().enumerate() {
         if fault.after_previous && index == 0 {
             let problem = Problem::new("fault.0.after_previous", "is set for the first fault, which has none before it");
@@ -119,13 +123,13 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
             let problem = Problem::new(format!("fault.{index}.inject"), format!("is a second `{name}`"));
             return Err(problem.help("remove it: the first one is repeated whenever the alarm returns"));
         }
-        check_restore(index, timetable)?;
+        check_restore(index, &planned)?;
         check_share(index, timetable)?;
         if let Some(trigger) = &fault.when {
             check_trigger(trigger, &Scope { path: &format!("fault.{index}.when"), members })?;
         }
     }
-    Ok(())
+    check_waits(timetable, load)
 }
 
 /// Checks that the sale cannot pass a fault's share before the fault is due.
@@ -148,16 +152,19 @@ fn check_share(index: usize, timetable: &[ScheduledFault]) -> Checked {
 }
 
 /// Checks that a restore has a snapshot to restore from, and that there are not too many restores.
-fn check_restore(index: usize, timetable: &[ScheduledFault]) -> Checked {
+fn check_restore(index: usize, timetable: &[PlannedFault]) -> Checked {
     let fault = &timetable[index];
     let path = format!("fault.{index}.inject.{}", fault.inject.name());
-    let is_snapshot_before = |(position, other): (usize, &ScheduledFault)| {
-        let is_before = if fault.after_previous || other.after_previous { position < index } else { other.at < fault.at };
-        is_before && matches!(other.inject, Inject::SaveSnapshot(_))
-    };
-    if matches!(fault.inject, Inject::Restore(_)) && !timetable.iter().enumerate().any(is_snapshot_before) {
-        let problem = Problem::new(path, "has no snapshot to restore the cluster from");
-        return Err(problem.help("add an earlier fault with `inject.save_snapshot = {}`"));
+    if matches!(fault.inject, Inject::Restore(_)) {
+        let snapshots: Vec<usize> = timetable.iter().positions(|other| matches!(other.inject, Inject::SaveSnapshot(_))).collect();
+        if snapshots.is_empty() {
+            let problem = Problem::new(path, "has no snapshot to restore the cluster from");
+            return Err(problem.help("add an earlier fault with `inject.save_snapshot = {}`"));
+        }
+        if !snapshots.iter().any(|snapshot| is_due_before(timetable, *snapshot, index)) {
+            let problem = Problem::new(path, "may be due before any snapshot has been saved");
+            return Err(problem.help("list it right after `save_snapshot`, and give it `after_previous = true`"));
+        }
     }
     if fault.inject.restores() && timetable[..index].iter().filter(|earlier| earlier.inject.restores()).count() >= RESTORES_MAX {
         let problem = Problem::new(path, format!("is one too many: a run can restore the cluster {RESTORES_MAX} times"));

@@ -17,7 +17,7 @@ use ticketcd_history::{MemberIndex, nanos};
 use tokio::time::Instant;
 
 use super::process_faults::{ended_by, injection_from_actions};
-use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
+use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Interference, Pending, ResolvedTarget, Scope};
 use crate::release;
 use crate::release::versions::DOWNGRADES_FROM;
 use crate::testbed::{Capability, Route, Testbed, TestbedError};
@@ -54,6 +54,11 @@ impl Fault for Replace {
 
     fn facts(&self) -> Facts<'_> {
         Facts { aim: Aim::Down(self.target), lasts: Duration::ZERO, needs: &[Capability::Replace], footprint: None }
+    }
+
+    /// A member that is down would be left out of `all`, and each member must be healthy before the next is replaced.
+    fn interference(&self) -> Interference {
+        if self.target.may_be_several() { Interference::Procedure } else { Interference::Upgrade }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -111,6 +116,10 @@ impl Fault for ClusterVersion {
 
     fn facts(&self) -> Facts<'_> {
         Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs: &[Capability::Start], footprint: None }
+    }
+
+    fn interference(&self) -> Interference {
+        Interference::Upgrade
     }
 
     fn inject(&self, _executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {

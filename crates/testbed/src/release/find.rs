@@ -81,6 +81,25 @@ pub fn resolve(request: Option<&str>) -> Result<EtcdBinary, ReleaseError> {
     resolve_in(&Environment::of_process()?, request)
 }
 
+/// The version that [`resolve`] would find, if that can be known without installing anything or running a binary that `request` names. A
+/// release line that is not installed counts as its first release.
+pub fn foresee(request: Option<&str>) -> Option<Version> {
+    let present = || Environment::of_process().map(|environment| present(&environment)).unwrap_or_default().into_iter();
+    let versions = || present().map(|(_, binary)| binary.reported.version);
+    let Some(text) = request else {
+        let chosen = present().find(|(origin, _)| *origin == Origin::Environment);
+        return chosen.map(|(_, binary)| binary.reported.version).or_else(|| versions().filter(may_be_default).max());
+    };
+    match text.parse() {
+        Ok(Request::Exactly(version)) => Some(version),
+        Ok(Request::Newest(line)) => {
+            let newest = versions().filter(|version| version.line() == line && is_good(version)).max();
+            Some(newest.unwrap_or(Version::new(line.major, line.minor, 0)))
+        }
+        _ => present().find(|(_, binary)| binary.path == Path::new(text)).map(|(_, binary)| binary.reported.version),
+    }
+}
+
 fn resolve_in(environment: &Environment, request: Option<&str>) -> Result<EtcdBinary, ReleaseError> {
     let Some(text) = request else { return by_default(environment) };
     let request = text.parse();

@@ -34,7 +34,7 @@ pub use binary::{Candidate, EtcdBinary, Reported};
 pub use builds::{BuildState, Source, VerifiedBuild, verify};
 pub use error::ReleaseError;
 pub use etcdutl::{Etcdutl, RestoredMember};
-pub use find::{Installed, Origin, installed, resolve};
+pub use find::{Installed, Origin, foresee, installed, resolve};
 pub use install::install;
 pub use upgrade_path::{UpgradePath, UpgradePathError, upgrade_path};
 pub use version::Version;

@@ -1,5 +1,7 @@
 //! The processes of a member, one after the other: each is started, responds and ends, and the record says so.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ticketcd_client::etcd::{Endpoint, Security, page};
@@ -26,6 +28,18 @@ pub struct Lifecycle {
     pub(super) index: MemberIndex,
     pub(super) sink: Sink,
     process: watch::Sender<ProcessState>,
+    /// How many [`ExitTolerance`]s exist.
+    tolerances: Arc<AtomicUsize>,
+}
+
+/// While this exists, no exit of the member is a surprise.
+#[derive(Debug)]
+pub(crate) struct ExitTolerance(Arc<AtomicUsize>);
+
+impl Drop for ExitTolerance {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// The process that runs for a member, or ran last.
@@ -50,7 +64,8 @@ impl ProcessState {
 impl Lifecycle {
     /// Of a member that was started so often before: not yet, or by somebody else.
     pub(super) fn new(index: MemberIndex, sink: Sink, incarnation: u32) -> Self {
-        Self { index, sink, process: watch::Sender::new(ProcessState { incarnation, ..ProcessState::default() }) }
+        let process = watch::Sender::new(ProcessState { incarnation, ..ProcessState::default() });
+        Self { index, sink, process, tolerances: Arc::default() }
     }
 
     /// Whether its process is running (paused or not).
@@ -79,6 +94,17 @@ impl Lifecycle {
         self.process.send_modify(|process| process.is_expected_to_end = is_expected);
     }
 
+    /// Unlike [`Self::expect_end`], this also covers the processes that other faults start meanwhile, and its end leaves their
+    /// expectations alone.
+    pub(crate) fn tolerate_exits(&self) -> ExitTolerance {
+        self.tolerances.fetch_add(1, Ordering::Relaxed);
+        ExitTolerance(Arc::clone(&self.tolerances))
+    }
+
+    fn is_end_expected(&self) -> bool {
+        self.process.borrow().is_expected_to_end || self.tolerances.load(Ordering::Relaxed) > 0
+    }
+
     /// A process was started for it.
     pub(super) async fn started(&self, pid: u32) {
         let incarnation = self.incarnation() + 1;
@@ -87,7 +113,7 @@ impl Lifecycle {
     }
 
     pub(super) async fn exited(self, exit: ProcessExit) {
-        let expected = self.process.borrow().is_expected_to_end;
+        let expected = self.is_end_expected();
         self.record(MemberChange::Exited { exit, expected }).await;
         let Self { sink, process, .. } = self;
         // The recorder waits for every sink, and who waits for the exit may wait for the recorder next.
@@ -164,6 +190,23 @@ mod tests {
             () = member => {}
         }
         assert!(has_responded.get());
+    }
+
+    #[tokio::test]
+    async fn exits_are_tolerated_across_restarts_until_the_last_disk_fault_ends() {
+        let lifecycle = Lifecycle::new(MemberIndex(0), Sink::discarding(), 1);
+        let first = lifecycle.tolerate_exits();
+        let second = lifecycle.tolerate_exits();
+        drop(first);
+        lifecycle.started(7).await;
+        assert!(lifecycle.is_end_expected());
+        drop(second);
+        assert!(!lifecycle.is_end_expected());
+
+        let during_shutdown = lifecycle.tolerate_exits();
+        lifecycle.expect_end(true);
+        drop(during_shutdown);
+        assert!(lifecycle.is_end_expected());
     }
 
     #[tokio::test]

@@ -42,6 +42,11 @@ fn after_sale(fault: &FaultHistory, has_another_met_sale: bool) -> Option<Outcom
 
 fn outcome<'run>(fault: &'run FaultHistory, statistics: &Statistics, has_random_effect: bool) -> Outcome<'run> {
     let trouble = Gap::Trouble(fault.described.trouble.as_deref());
+    let is_excused = |held: Assessment| held.miss == Miss::Allowed || held.miss == Miss::AmongRandom && has_random_effect;
+    // Other faults kept it waiting until the load was over.
+    if fault.not_reached && fault.assessment.is_some_and(is_excused) {
+        return Outcome::Skipped(trouble);
+    }
     if fault.from.is_none() {
         return Outcome::NotTested(trouble, fault.not_injected.then_some(Invalid).or(fault.not_reached.then_some(Unknown)));
     }
@@ -50,7 +55,7 @@ fn outcome<'run>(fault: &'run FaultHistory, statistics: &Statistics, has_random_
     }
     let gap = if fault.is_after_load { Gap::AfterLoad } else { Gap::NoEffect };
     let Some(held) = fault.assessment else { return Outcome::NotTested(gap, Some(Unknown)) };
-    if held.miss == Miss::Allowed || held.miss == Miss::AmongRandom && has_random_effect {
+    if is_excused(held) {
         return Outcome::Skipped(gap);
     }
     // A fault that could not be completed may have met a bug in etcd, which the check `recovery` reports.

@@ -105,6 +105,23 @@ fn a_fault_without_an_effect_is_excused_only_by_the_three_exceptions() {
 }
 
 #[test]
+fn a_fault_that_waited_for_others_until_the_load_ended_is_excused_only_if_it_may_miss() {
+    let end = 10_000 * MS;
+    for (miss, expected) in [(Miss::Allowed, (Skipped, None)), (Miss::Forbidden, (NotTested, Some(Unknown)))] {
+        let stages = [
+            FaultStage::Planned { kind: "fault".into(), target: FaultTarget::Members(TargetRole::Any), due: 0, survivable: true },
+            FaultStage::Assessed(Assessment { from: end, until: end, had_effect: false, miss }),
+            FaultStage::NotInjected(ticketcd_history::fault::NotInjected::LoadOver),
+        ];
+        let events = stages.map(|stage| Event::Fault(FaultEvent { fault: 0, at: end, stage }));
+        let mut statistics = Statistics::default();
+        history(&[], events.into()).iter().for_each(|event| statistics.observe(event));
+        let entry = faults::entries(&statistics, Amounts::default()).remove(0);
+        assert_eq!((entry.to_result().status, entry.verdict()), expected);
+    }
+}
+
+#[test]
 fn random_faults_of_which_none_came_are_not_tested() {
     let statistics = statistics(&[kill(M2, [1_000, 2_000])]);
     let entries = faults::entries(&statistics, Amounts { needs_random_fault: true, ..Amounts::default() });

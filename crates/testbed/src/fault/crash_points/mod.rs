@@ -27,7 +27,10 @@ use self::changes::Change;
 pub use self::operation::DiskOperation;
 use self::operation::{Execution, Urgency};
 use super::membership::MEMBERS_MIN;
-use super::{Aim, Facts, Fault, FaultExecutor, Inject, Injected, Injection, Kill, Pending, PowerLoss, Repetition, ResolvedTarget, Scope};
+use super::{
+    Aim, Facts, Fault, FaultExecutor, Inject, Injected, Injection, Interference, Kill, Pending, PowerLoss, Repetition, ResolvedTarget,
+    Scope,
+};
 use crate::testbed::local::disk::steps::{Action, Step};
 use crate::testbed::{Capabilities, Capability, NameOrder};
 
@@ -86,6 +89,10 @@ impl Fault for CrashPoints {
     fn facts(&self) -> Facts<'_> {
         let needs = &[Capability::StorageFaults, Capability::Kill, Capability::Start, Capability::DestructiveSteps];
         Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs, footprint: None }
+    }
+
+    fn interference(&self) -> Interference {
+        Interference::Procedure
     }
 
     fn survivable(&self, testbed: &Capabilities) -> bool {
