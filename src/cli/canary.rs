@@ -9,6 +9,7 @@ use ticketcd_base::settings::types::Canary;
 use ticketcd_base::terminal::note;
 use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug};
 use ticketcd_report::canary::{BugResult, CanaryResult, CanaryRun, Outcome, render};
+use ticketcd_report::conclusion::ending::Ending;
 use ticketcd_report::matrix::MatrixResult;
 use ticketcd_report::numbers::seconds;
 use ticketcd_testbed::release::EtcdBinary;
@@ -18,7 +19,7 @@ use super::hunt::{known_bug, resolve};
 use super::output::create_directory;
 use super::report::refresh_index;
 use super::series::{keep_violation, save};
-use super::{Exit, Failure, interruptible, note_wrapped, offered, print_as};
+use super::{Exit, Failure, ending, interruptible, note_wrapped, offered, print_as};
 use crate::run::RunOptions;
 use crate::run::directory::DEFAULT_PARENT;
 use crate::run::suite::{Ended, Suite, run_suite};
@@ -62,8 +63,11 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     let bugs = suite.trials.into_iter().map(|trial| trial.result).collect();
     let result = CanaryResult::new(version, etcd.path.display().to_string(), interrupted.is_cancelled(), bugs);
-    keep_violation(Exit(result.exit_code), ended)?;
-    print_as(args.json, &result, render)?;
+    let shown = keep_violation(Exit(result.exit_code), ended).and_then(|()| print_as(args.json, &result, render));
+    if let Some(out) = &suite.out {
+        ending::record(&shown.as_ref().map_or_else(|failure| Ending::aborted(failure), |_| result.ending()), out);
+    }
+    shown?;
     Ok(Exit(result.exit_code))
 }
 

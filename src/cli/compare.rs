@@ -8,6 +8,7 @@ use clap::ValueHint;
 use ticketcd_base::printable::shell;
 use ticketcd_base::settings::metric::{Metric, UnknownMetric};
 use ticketcd_report::comparison::{self, GateRule, Mismatch};
+use ticketcd_report::conclusion::ending::Ending;
 
 use super::exit::CodeMeaning;
 use super::vary::full_key;
@@ -72,6 +73,15 @@ fn metric_name(text: &str) -> Result<String, UnknownMetric> {
 }
 
 pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
+    let compared = compare(args);
+    if let (Err(failure), Some(path)) = (&compared, &args.junit) {
+        // Otherwise the file could show the pass of an earlier gate. If it cannot be written, the first failure is still the one to report.
+        let _ = fs::write(path, Ending::aborted(failure).junit());
+    }
+    compared
+}
+
+fn compare(args: &Args) -> Result<Exit, Failure> {
     if let Some(flag) = args.candidate.iter().find(|path| path.to_string_lossy().starts_with('-')) {
         let flag = flag.display();
         return Err(Failure::Usage(format!("{flag} is read as a run directory: flags come before the `--`")));

@@ -6,6 +6,7 @@ use clap::ValueHint;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::names::CheckName;
+use ticketcd_report::expectation::Expectation;
 use ticketcd_report::numbers::count;
 use ticketcd_report::{PAGE, RunVerdict, summary, with_escaped_text};
 
@@ -15,7 +16,7 @@ use crate::scenario;
 
 use super::output::create_directory;
 use super::run_flags::{ClusterFlags, LiveFlags};
-use super::{Exit, Failure, print};
+use super::{Exit, Failure, ending, print};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -106,6 +107,8 @@ async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<P
     let is_reported = |check: &CheckName| result.checks.iter().any(|finding| finding.check() == *check && !finding.anomalies.is_empty());
     let verdict = if step.check.is_some() { RunVerdict::Violation } else { RunVerdict::Pass };
     let as_expected = result.verdict == verdict && step.check.as_ref().is_none_or(is_reported);
+    let expected = step.check.as_ref().map_or(Expectation::Pass, |check| Expectation::Violation(Some(check.as_str().to_owned())));
+    ending::record_expectation(&expected, result, &finished.directory);
     let explanation = if as_expected { step.explanation } else { "This run did not end as expected." };
     print(&format!("\n{}\n\n", screen.wrapped("  ", explanation)))?;
     Ok(Some(as_expected))

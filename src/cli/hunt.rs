@@ -13,7 +13,7 @@ use ticketcd_testbed::release::{self, EtcdBinary};
 use ticketcd_testbed::testbed::{Capability, Cluster, local};
 use tokio_util::sync::CancellationToken;
 
-use super::output::{Judged, conclude};
+use super::output::{Judged, conclude_own};
 use super::recorded::Consent;
 use super::run::new_seed;
 use super::series::keep_violation;
@@ -88,7 +88,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     if let Some(only) = args.only {
         let generated = generate_for(seed, only, &etcd, &args.waive)?;
         let finished = run::run(RunOptions::new(generated.scenario, generated.seed, args.out)).await?;
-        return conclude(&finished.result, &finished.directory, &Judged { json: args.json, ..Judged::default() });
+        return conclude_own(&finished.result, &finished.directory, &Judged { json: args.json, ..Judged::default() });
     }
     if let Some(bug) = &etcd.known_bad {
         tracing::warn!("etcd {} has a known bug: it {bug}", etcd.version);

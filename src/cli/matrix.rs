@@ -14,6 +14,7 @@ use ticketcd_report::is_plain_name;
 use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting, best_two, render};
 use ticketcd_report::numbers::count;
 
+use super::ending::record_failure;
 use super::output::Judged;
 use super::recorded::{self, Consent};
 use super::run_flags::RunFlags;
@@ -208,7 +209,7 @@ pub(super) async fn run_matrix(
     let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
     // Reasons quote what an etcd wrote.
     let escaped = shown(&completed.matrix)?;
-    print_as(judged.json, &completed.matrix, |_, screen| render(&escaped, screen))?;
+    print_as(judged.json, &completed.matrix, |_, screen| render(&escaped, screen)).inspect_err(record_failure(&completed.directory))?;
     if let Some(best) = best_two(&escaped) {
         let is_refused = |row: &MatrixRow| row.disturbed_share.is_some() || row.was_slowed || row.figures.is_empty();
         // The answer has said what is wrong with such runs, and a command that we suggest must work.

@@ -10,6 +10,7 @@ mod connection;
 mod dataset;
 mod demo;
 mod dry_run;
+mod ending;
 mod etcd;
 mod etcd_config;
 mod exec;

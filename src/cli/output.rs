@@ -10,12 +10,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, note};
-use ticketcd_report::decide::unmet;
+use ticketcd_report::conclusion::ending::{CommandOutcome, Ending};
 use ticketcd_report::expectation::Expectation;
 use ticketcd_report::summary::Verbosity;
 use ticketcd_report::{PAGE, RunResult, markdown, summary, with_escaped_text};
 
-use super::{Exit, Failure, cannot, offered};
+use super::{Exit, Failure, cannot, ending, offered};
 use crate::run::directory;
 
 /// Prints a result. A closed pipe, as with `| head`, is not a failure, and neither is a closed terminal.
@@ -86,13 +86,28 @@ pub(super) struct Judged {
     pub verbose: bool,
 }
 
+impl Judged {
+    /// How `--expect` decides the exit code, if it does. An interruption takes precedence.
+    fn ending(&self, result: &RunResult) -> Option<Ending> {
+        Ending::of_expectation(self.expect.as_ref()?, result).filter(|_| Exit(result.exit_code) != Exit::INTERRUPTED)
+    }
+}
+
+/// Concludes a run that this command has made, and whose reports therefore have to agree with the exit code.
+pub(super) fn conclude_own(result: &RunResult, directory: &Path, judged: &Judged) -> Result<Exit, Failure> {
+    if let Some(ending) = judged.ending(result) {
+        ending::record(&ending, directory);
+    }
+    conclude(result, directory, judged).inspect_err(ending::record_failure(directory))
+}
+
 /// Prints a result, and returns its exit code. With `--expect`, the code tells whether the verdict was the expected one.
 pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) -> Result<Exit, Failure> {
-    let surprise = judged.expect.as_ref().and_then(|expected| unmet(expected, result.verdict, &result.checks));
+    let ending = judged.ending(result);
     let shown = with_escaped_text(result);
     let screen = if judged.json { Screen::of_stderr() } else { Screen::of_stdout() };
     let last_line = summary::last_line(&shown, directory, screen);
-    let last_lines = surprise.iter().cloned().chain([last_line]).collect::<Vec<_>>().join("\n");
+    let last_lines = ending.iter().flat_map(|ending| ending.reasons.clone()).chain([last_line]).collect::<Vec<_>>().join("\n");
     if judged.json {
         print_json(result)?;
         note(last_lines);
@@ -102,15 +117,12 @@ pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) ->
         let report = summary::report_line(&directory.join(PAGE), screen);
         print(&format!("{summary}{report}\n{last_lines}\n"))?;
     }
-    append_step_summary(&markdown(&shown));
-    let exit = Exit(result.exit_code);
-    if exit == Exit::INTERRUPTED || judged.expect.is_none() {
-        Ok(exit)
-    } else if surprise.is_none() {
-        Ok(Exit::PASS)
-    } else {
-        Ok(Exit::UNEXPECTED)
-    }
+    append_step_summary(&(ending.as_ref().map(Ending::markdown).unwrap_or_default() + &markdown(&shown)));
+    Ok(match ending {
+        None => Exit(result.exit_code),
+        Some(ending) if ending.outcome == CommandOutcome::Passed => Exit::PASS,
+        Some(_) => Exit::UNEXPECTED,
+    })
 }
 
 /// Appends a result to the step summary of a CI system, where there is one. A summary that cannot be written changes no verdict.

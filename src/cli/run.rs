@@ -10,7 +10,7 @@ use crate::run::{self, RunOptions};
 use crate::scenario::RunKind;
 
 use super::matrix;
-use super::output::{Judged, conclude};
+use super::output::{Judged, conclude_own};
 use super::report::refresh_index;
 use super::run_flags::{LiveFlags, RunFlags};
 use super::vary::Variation;
@@ -95,7 +95,7 @@ pub(super) async fn run_once(options: RunOptions, live: LiveFlags, judged: &Judg
     if is_indexed && let Some(parent) = finished.directory.parent() {
         refresh_index(parent);
     }
-    conclude(&finished.result, &finished.directory, judged)
+    conclude_own(&finished.result, &finished.directory, judged)
 }
 
 /// A random seed, short enough to type.

@@ -11,6 +11,7 @@ use ticketcd_base::printable::shell;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_report::conclusion::ending::{CommandOutcome, Ending};
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
 use ticketcd_report::matrix::{MATRIX, MatrixResult};
@@ -25,7 +26,7 @@ use super::output::create_directory;
 use super::report::refresh_matrix;
 use super::run_flags::RunFlags;
 use super::time_left::TimeLeft;
-use super::{Exit, Failure, cannot_write, interruptible, note_wrapped, to_json};
+use super::{Exit, Failure, cannot_write, ending, interruptible, note_wrapped, to_json};
 use crate::hunt::record::findings;
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{self, Finished, RunOptions};
@@ -67,8 +68,9 @@ pub(super) struct Policy {
 pub(super) struct Completed {
     pub(super) matrix: MatrixResult,
     pub(super) directory: PathBuf,
-    /// A sentence for each run that did not end as expected; `None` if nothing was expected.
-    surprises: Option<Vec<String>>,
+    expected: Option<Expectation>,
+    /// A sentence for each run that did not end as expected.
+    surprises: Vec<String>,
 }
 
 struct Series<'a> {
@@ -92,7 +94,6 @@ struct Series<'a> {
     order: Vec<String>,
     policy: Policy,
     flags: &'a RunFlags,
-    expected: Option<&'a Expectation>,
     completed: Completed,
 }
 
@@ -142,19 +143,18 @@ pub(super) async fn run_series(
         began: Instant::now(),
         policy,
         flags,
-        expected,
-        completed: Completed { matrix, directory, surprises: expected.map(|_| Vec::new()) },
+        completed: Completed { matrix, directory, expected: expected.cloned(), surprises: Vec::new() },
     };
     let ended = run_suite(&mut series, jobs, &interrupted).await;
     let mut completed = series.completed;
     let ended = ended.and_then(|()| record_interruption(&mut completed.matrix, &interrupted, &completed.directory));
-    if let (Err(_), Some(surprises)) = (&ended, &mut completed.surprises) {
-        surprises.push("an error ended the series, so not every run has the expected verdict".to_owned());
+    if ended.is_err() && expected.is_some() {
+        completed.surprises.push("an error ended the series, so not every run has the expected verdict".to_owned());
     }
     if ended.is_err() && !completed.matrix.rows.is_empty() {
         note_wrapped(&format!("note: the results so far are in {}", completed.directory.join(PAGE).display()));
     }
-    keep_violation(Exit(completed.matrix.exit_code()), ended)?;
+    keep_violation(Exit(completed.matrix.exit_code()), ended).inspect_err(ending::record_failure(&completed.directory))?;
     Ok(completed)
 }
 
@@ -221,9 +221,12 @@ impl Suite for Series<'_> {
         {
             return self.repeat(again, label, &finished, why).map(ControlFlow::Continue);
         }
-        let Completed { matrix, directory, surprises } = &mut self.completed;
-        if let Some(surprise) = self.expected.and_then(|expected| unmet(expected, result.verdict, &result.checks)) {
-            surprises.get_or_insert_default().push(format!("{}: {surprise}", run.directory));
+        let Completed { matrix, directory, expected, surprises } = &mut self.completed;
+        if let Some(expected) = expected {
+            surprises.extend(unmet(expected, result.verdict, &result.checks).map(|surprise| format!("{}: {surprise}", run.directory)));
+            if !result.interrupted {
+                ending::record_expectation(expected, result, &finished.directory);
+            }
         }
         // First of all, so that the result survives whatever fails below.
         matrix.finish(&label, result, run.variant.clone(), run.directory.clone());
@@ -364,15 +367,29 @@ impl PlannedRun {
 impl Completed {
     /// Prints the last lines, and returns the exit code.
     pub(super) fn conclude(&self) -> Exit {
-        let Self { matrix, directory, surprises } = self;
-        surprises.iter().flatten().for_each(note);
+        let Self { matrix, directory, surprises, .. } = self;
+        let ending = self.ending();
+        if let Some(ending) = &ending {
+            ending::record(ending, directory);
+        }
+        ending.as_ref().map_or(surprises, |ending| &ending.reasons).iter().for_each(note);
         let place = directory.display().to_string();
         let quoted = shell::word(&place);
         note(format_args!("seed {} · {place}/{PAGE} · {place}/{MATRIX} · rerun: ticketcd rerun {quoted}", matrix.seed));
-        match surprises {
-            Some(surprises) if !matrix.interrupted && surprises.is_empty() => Exit::PASS,
-            Some(_) if !matrix.interrupted => Exit::UNEXPECTED,
-            _ => Exit(matrix.exit_code()),
+        match ending {
+            None => Exit(matrix.exit_code()),
+            Some(ending) if ending.outcome == CommandOutcome::Passed => Exit::PASS,
+            Some(_) => Exit::UNEXPECTED,
+        }
+    }
+
+    /// How `--expect` decides the exit code, if it does. An interruption takes precedence.
+    fn ending(&self) -> Option<Ending> {
+        let expected = self.expected.as_ref().filter(|_| !self.matrix.interrupted)?;
+        if self.surprises.is_empty() {
+            (self.matrix.exit_code() != 0).then(|| Ending::as_expected(expected))
+        } else {
+            Some(Ending { outcome: CommandOutcome::Failed, reasons: self.surprises.clone() })
         }
     }
 }

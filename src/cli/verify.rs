@@ -17,6 +17,7 @@ use ticketcd_testbed::fault::prepare_restores;
 use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::{Backend, Prepared};
 
+use super::ending::record_failure;
 use super::etcd_config::EtcdConfigFlag;
 use super::kubernetes_flags::KubernetesFlags;
 use super::output::{Judged, append_step_summary};
@@ -235,7 +236,7 @@ pub(super) async fn run_plan(
     let verification = escaped.verification.clone().unwrap_or_default();
     let verbosity = if judged.verbose { Verbosity::Verbose } else { Verbosity::Normal };
     let render = |screen| verification_text::render(&escaped, &verification, &completed.directory, verbosity, screen);
-    print_as(judged.json, &completed.matrix, |_, screen| render(screen))?;
+    print_as(judged.json, &completed.matrix, |_, screen| render(screen)).inspect_err(record_failure(&completed.directory))?;
     append_step_summary(&verification_text::markdown(&escaped, &verification));
     Ok(completed.conclude())
 }

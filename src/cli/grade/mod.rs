@@ -30,6 +30,7 @@ use crate::scenario::{self, Override, Scenario};
 
 use self::class::{Class, Submission};
 use self::ungradable::Ungradable;
+use super::ending::record_failure;
 use super::load_flags::LoadFlags;
 use super::output::create_directory;
 use super::series::{note_run, record_interruption, save};
@@ -97,9 +98,10 @@ pub(super) async fn execute(mut args: Args) -> Result<Exit, Failure> {
     let pending = (0..submissions.len()).cartesian_product(args.seeds.clone()).collect();
     let mut grading = Grading { args: &args, pending, submissions: &mut submissions, matrix: &mut matrix, directory: &directory };
     let ended = run_suite(&mut grading, 1, &interrupted).await.and_then(|()| record_interruption(&mut matrix, &interrupted, &directory));
-    print_as(args.json, &matrix, |matrix, screen| render(matrix, &submissions, screen))?;
     // The grades so far are shown in any case.
-    ended?;
+    print_as(args.json, &matrix, |matrix, screen| render(matrix, &submissions, screen))
+        .and(ended)
+        .inspect_err(record_failure(&directory))?;
     note(format_args!("{}/{PAGE}", directory.display()));
     if matrix.interrupted {
         return Ok(Exit::INTERRUPTED);

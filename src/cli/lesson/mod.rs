@@ -122,13 +122,16 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<P
     let difference = unmet(&expected, result.verdict, &result.checks);
     print(&drawing::draw(&finished.directory, &result, check, screen))?;
     let last_line = summary::last_line(&result, &finished.directory, screen);
+    // With --duration, Ctrl-C is the usual way to end a lesson.
+    let was_cut_short = result.interrupted && (args.duration.is_none() || difference.is_some());
+    if !was_cut_short {
+        super::ending::record_expectation(&expected, &result, &finished.directory);
+    }
     if let Some(difference) = difference.as_ref().filter(|_| !result.interrupted) {
         warn(&format!("This run did not show the answer ({difference}). Try again with --seed {}", args.seed + 1), screen)?;
         print(&format!("{last_line}\n"))?;
         return Ok((Exit::UNEXPECTED, finished.directory));
     }
-    // With --duration, Ctrl-C is the usual way to end a lesson.
-    let was_cut_short = result.interrupted && (args.duration.is_none() || difference.is_some());
     if was_cut_short {
         warn(CUT_SHORT, screen)?;
     }

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Args, CUT_SHORT, answer, expectation, explain, guess, load, question, warn};
 use crate::classroom::{BUYERS_MAX, Classroom};
 use crate::cli::output::create_directory;
-use crate::cli::{Exit, Failure, cannot, print};
+use crate::cli::{Exit, Failure, cannot, ending, print};
 use crate::live::Page;
 use crate::run::{self, Finished, RunOptions, interrupt};
 use crate::scenario::{Override, Scenario};
@@ -71,6 +71,7 @@ pub(super) async fn teach(
                 break 'lesson;
             }
             let (expected, result) = (expectation(scenario), &finished.result);
+            ending::record_expectation(&expected, result, &last);
             let Some(difference) = unmet(&expected, result.verdict, &result.checks) else {
                 // The projector gives the answer while the hall shows it. The later rounds then show the remedy.
                 if waits_for_teacher && result.verdict == RunVerdict::Violation && !is_answer_on_page {

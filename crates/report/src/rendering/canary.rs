@@ -5,6 +5,7 @@ use ticketcd_base::terminal::{Screen, Table};
 
 pub use crate::deciding::canary::*;
 use crate::numbers::counted;
+use crate::rendering::conclusion::ending::{CommandOutcome, Ending};
 
 /// The table of canaries, that of bugs without one, and the verdict in a last line.
 pub fn render(result: &CanaryResult, screen: Screen) -> String {
@@ -46,6 +47,17 @@ impl BugResult {
 }
 
 impl CanaryResult {
+    /// A canary is meant to end with a violation, so the verdicts of the runs do not tell how the command ended.
+    pub fn ending(&self) -> Ending {
+        let outcome = match self.exit_code {
+            0 => CommandOutcome::Passed,
+            1 => CommandOutcome::Failed,
+            _ if self.interrupted => CommandOutcome::Interrupted,
+            _ => CommandOutcome::Unknown,
+        };
+        Ending { outcome, reasons: vec![self.verdict()] }
+    }
+
     /// What it comes to, in sentences.
     fn verdict(&self) -> String {
         let release = format!("etcd {}", self.etcd_version);

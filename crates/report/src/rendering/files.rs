@@ -20,6 +20,8 @@ use crate::rendering::surroundings;
 use ticketcd_judge::core::restores::{Loss, LostWrite};
 
 pub const PAGE: &str = "report.html";
+pub(super) const JUNIT: &str = "junit.xml";
+pub(super) const SUMMARY: &str = "summary.md";
 
 /// Writes all files into the run directory, the verdict first.
 ///
@@ -34,12 +36,12 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
         file(LOST_WRITES, &|output| write_lost(&report.losses, output))?;
     }
     file("latency.hlog", &|output| write_log(output, &statistics.samples, statistics.timeline.load().as_ref(), exact.load.sold > 0))?;
-    file("junit.xml", &|output| output.write_all(junit::of_runs([(result.scenario.as_str(), Some(result))]).as_bytes()))?;
+    file(JUNIT, &|output| output.write_all(junit::xml([junit::suite_of_run(&result.scenario, result)]).as_bytes()))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
     let mut surroundings = surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
     surroundings.iter_mut().for_each(|around| around.buyer_names.clone_from(&report.buyer_names));
     write_html(directory.join(PAGE), &Page::new(result, &surroundings, SaleChart::of(report), HallPlan::of(report)))?;
-    file("summary.md", &|output| output.write_all(markdown(result).as_bytes()))?;
+    file(SUMMARY, &|output| output.write_all(markdown(result).as_bytes()))?;
     CapacityFile::of(exact).map_or(Ok(()), |capacity| file("capacity.json", &|output| write_json(&capacity, output)))
 }
 

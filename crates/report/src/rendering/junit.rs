@@ -1,8 +1,8 @@
-//! `junit.xml`: one test case for each check and each objective, for the test reports of CI systems.
+//! `junit.xml`: one test case for the run, and one for each check and each objective, for the test reports of CI systems.
 //!
 //! A check that lacks evidence is an error and not a failure: nothing was found, and nothing was shown. A finding that the
-//! scenario waives is skipped, with the waiver as its reason. Where no check and no objective explains why a run is no pass,
-//! the test case of the run itself does, so that such a run never looks like a pass.
+//! scenario waives is skipped, with the waiver as its reason. The run itself is the first test case, with the reasons for its
+//! verdict. A report has a failure or an error exactly if the exit code is not 0.
 
 use std::time::Duration;
 
@@ -16,18 +16,10 @@ use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers::{is_waived, waived_issues};
-use crate::rendering::conclusion::{finding_in_words, kind_in_words};
+use crate::rendering::conclusion::{conclusion, finding_in_words, interruption, kind_in_words};
 use crate::rendering::facts::{Verbosity, explanations};
 use crate::rendering::program;
-use crate::rendering::summary::verdict_word;
-
-/// A suite for each named run. A run without a result is an error: a series that ended early must not look like a pass.
-pub(super) fn of_runs<'run>(runs: impl IntoIterator<Item = (&'run str, Option<&'run RunResult>)>) -> String {
-    xml(runs.into_iter().map(|(name, result)| match result {
-        Some(result) => suite_of_run(name, result),
-        None => suite(name, [case("run", name, error("not_run", "the suite ended before this run"))]),
-    }))
-}
+use crate::rendering::summary::{brief, verdict_word};
 
 pub(super) fn xml(suites: impl IntoIterator<Item = TestSuite>) -> String {
     let mut report = Report::new("ticketcd");
@@ -63,20 +55,37 @@ pub(super) fn skipped(message: &str) -> TestCaseStatus {
 }
 
 /// Replaces the text of the element, which otherwise repeats its message.
-fn with_text(mut status: TestCaseStatus, text: &str) -> TestCaseStatus {
+pub(super) fn with_text(mut status: TestCaseStatus, text: &str) -> TestCaseStatus {
     status.set_description(text);
     status
 }
 
-fn suite_of_run(name: &str, result: &RunResult) -> TestSuite {
-    let mut suite = suite(name, result.checks.iter().map(|finding| check(finding, result)));
+/// The same suite, in which each failure and each error is skipped instead, with `why` in front of its message.
+pub(super) fn excused(suite: TestSuite, why: &str) -> TestSuite {
+    let mut excused = TestSuite::new(suite.name);
+    excused.properties = suite.properties;
+    for mut case in suite.test_cases {
+        if let TestCaseStatus::NonSuccess { message, description, .. } = &case.status {
+            let status = skipped(&format!("{why}: {}", message.as_deref().unwrap_or_default()));
+            case.status = with_text(status, description.as_deref().unwrap_or_default());
+        }
+        excused.add_test_case(case);
+    }
+    excused
+}
+
+/// A run without a result is an error, because a series that ended early must not look like a pass.
+pub(super) fn suite_of_missing_run(name: &str) -> TestSuite {
+    suite(name, [case("run", name, error("not_run", "the suite ended before this run"))])
+}
+
+pub(super) fn suite_of_run(name: &str, result: &RunResult) -> TestSuite {
+    let mut suite = suite(name, [run(result)]);
+    suite.add_test_cases(result.checks.iter().map(|finding| check(finding, result)));
     for check in &result.coverage.not_checked {
         suite.add_test_case(case("check", &check.name, skipped(&format!("not checked: {}", check.reason))));
     }
     suite.add_test_cases(result.objectives.iter().map(objective).chain(result.program.iter().flat_map(of_program)));
-    if suite.failures + suite.errors == 0 {
-        suite.add_test_case(run(result));
-    }
     suite.add_properties([
         ("seed", result.seed.to_string().as_str()),
         ("strategy", result.strategy.as_str()),
@@ -85,7 +94,8 @@ fn suite_of_run(name: &str, result: &RunResult) -> TestSuite {
         ("ticketcd", &result.tool_version),
         ("scenario_sha256", &result.scenario_sha256),
     ]);
-    suite
+    // A waived bug, for example, can leave checks without evidence in a run that passes.
+    if result.verdict == RunVerdict::Pass && !result.interrupted { excused(suite, "does not affect the verdict") } else { suite }
 }
 
 fn check(finding: &Finding, result: &RunResult) -> TestCase {
@@ -140,14 +150,18 @@ fn objective(objective: &ObjectiveResult) -> TestCase {
 }
 
 fn run(result: &RunResult) -> TestCase {
-    let message = result.reasons.first().map_or("", String::as_str);
+    let reason = result.reasons.first().cloned().unwrap_or_else(|| conclusion(result).headline);
     let kind = verdict_word(result.verdict).replace(' ', "_");
     let status = match result.verdict {
-        RunVerdict::Pass => TestCaseStatus::success(),
-        RunVerdict::Violation | RunVerdict::ObjectiveMissed | RunVerdict::ProgramFailed => failure(&kind, message),
-        RunVerdict::Unknown | RunVerdict::Invalid => error(&kind, message),
+        // As in the exit code, only a violation outweighs an interruption.
+        RunVerdict::Violation => failure(&kind, &reason),
+        _ if result.interrupted => error("interrupted", &interruption(result).unwrap_or_default()),
+        RunVerdict::Pass => return case("run", &result.scenario, TestCaseStatus::success()),
+        RunVerdict::ObjectiveMissed | RunVerdict::ProgramFailed => failure(&kind, &reason),
+        RunVerdict::Unknown | RunVerdict::Invalid => error(&kind, &reason),
     };
-    case("run", &result.scenario, with_text(status, &result.reasons.join("\n")))
+    // A test page may be all that somebody reads, so it gets the summary, with each sentence on a line of its own.
+    case("run", &result.scenario, with_text(status, &brief(result, Screen::plain(usize::MAX))))
 }
 
 #[cfg(test)]
@@ -170,7 +184,7 @@ mod tests {
             let checks = checks.iter().map(|(name, verdict)| finding(name, *verdict)).collect();
             let (scenario, reasons) = ("flash-sale".to_owned(), vec!["not one operation was made <&>\"\u{ffff}".to_owned()]);
             let result = with_escaped_text(&RunResult { checks, verdict, reasons, scenario, ..describe(RunInfo::default()) });
-            let text = of_runs([(result.scenario.as_str(), Some(&result))]);
+            let text = xml([suite_of_run(&result.scenario, &result)]);
             // The schema that CI systems validate against (JUnit 10) has the number of skipped test cases on each suite only.
             let outermost = text.lines().find(|line| line.starts_with("<testsuites ")).unwrap();
             assert!(!outermost.contains("skipped") && text.contains("<testsuite name=\"flash-sale\""), "{text}");
@@ -182,14 +196,39 @@ mod tests {
         };
         let (names, tests, failures, errors, text) =
             shown(RunVerdict::Violation, &[("oversell", Verdict::Pass), ("ledger", Verdict::Violation), ("watch", Verdict::Unknown)]);
-        assert_eq!((names.as_str(), tests, failures, errors), ("oversell ledger watch", 3, 1, 1), "{text}");
+        assert_eq!((names.as_str(), tests, failures, errors), ("flash-sale oversell ledger watch", 4, 2, 1), "{text}");
         assert!(!text.contains('\u{1b}'), "no escape sequence reaches the file: {text}");
         // Nothing else reports that the run is invalid.
         let (names, tests, failures, errors, text) = shown(RunVerdict::Invalid, &[("oversell", Verdict::Pass)]);
-        assert_eq!((names.as_str(), tests, failures, errors), ("oversell flash-sale", 2, 0, 1), "{text}");
+        assert_eq!((names.as_str(), tests, failures, errors), ("flash-sale oversell", 2, 0, 1), "{text}");
         assert!(text.contains("not one operation was made &lt;&amp;&gt;&quot;\\u{ffff}"), "{text}");
         let (names, _, failures, errors, text) = shown(RunVerdict::Pass, &[("oversell", Verdict::Pass)]);
-        assert_eq!((names.as_str(), failures, errors), ("oversell flash-sale", 0, 0), "{text}");
+        assert_eq!((names.as_str(), failures, errors), ("flash-sale oversell", 0, 0), "{text}");
+    }
+
+    fn red_cases(result: &RunResult) -> Vec<String> {
+        let message = |case: TestCase| match case.status {
+            TestCaseStatus::NonSuccess { message, .. } => message.map(|message| message.to_string()),
+            _ => None,
+        };
+        suite_of_run("run", result).test_cases.into_iter().filter_map(message).collect()
+    }
+
+    #[test]
+    fn the_cause_of_an_invalid_run_comes_before_the_checks_that_it_left_without_evidence() {
+        let reasons = vec!["m1 exited: unknown auto-compaction-mode".to_owned()];
+        let checks = vec![finding("watch", Verdict::Unknown)];
+        let result = RunResult { verdict: RunVerdict::Invalid, reasons: reasons.clone(), checks, ..describe(RunInfo::default()) };
+        assert_eq!(red_cases(&result)[..1], reasons);
+    }
+
+    #[test]
+    fn only_a_pass_that_was_not_interrupted_is_green() {
+        let checks = vec![finding("watch", Verdict::Unknown)];
+        let passed = RunResult { verdict: RunVerdict::Pass, checks, ..describe(RunInfo::default()) };
+        assert!(red_cases(&passed).is_empty());
+        let interrupted = RunResult { interrupted: true, checks: Vec::new(), ..passed };
+        assert!(red_cases(&interrupted)[0].starts_with("The run was interrupted"));
     }
 
     #[test]
@@ -197,7 +236,7 @@ mod tests {
         let mut result = RunResult { verdict: RunVerdict::Pass, ..describe(RunInfo::default()) };
         let (name, reason) = ("alarms".to_owned(), "no alarm was raised".to_owned());
         result.coverage.not_checked.push(ticketcd_judge::not_checked::NotChecked { name, reason });
-        let text = of_runs([(result.scenario.as_str(), Some(&result))]);
+        let text = xml([suite_of_run(&result.scenario, &result)]);
         assert!(text.contains("skipped=\"1\" errors=\"0\"") && text.contains("not checked: no alarm was raised"), "{text}");
     }
 }

@@ -4,18 +4,21 @@
 use std::path::{Path, PathBuf};
 
 use askama::Template;
+use quick_junit::TestSuite;
 use ticketcd_base::terminal::Screen;
 
 use crate::deciding::build::ReportError;
 use crate::deciding::comparison::side::read_latencies;
+use crate::deciding::matrix::INTERRUPTED;
 use crate::deciding::matrix::variants::{Variant, variants};
-use crate::deciding::result::{RunResult, with_escaped_text};
+use crate::deciding::result::{RunResult, RunVerdict, with_escaped_text};
 use crate::deciding::stored::{is_plain_name, read_matrix, read_result};
 use crate::deciding::verification::Verification;
 use crate::numbers::counted;
 use crate::rendering::comparison::{Page, charts, run_table};
+use crate::rendering::conclusion::ending::{CommandOutcome, Ending};
 use crate::rendering::document::{self, Format};
-use crate::rendering::files::{PAGE, write_file, write_html};
+use crate::rendering::files::{JUNIT, PAGE, SUMMARY, write_file, write_html};
 use crate::rendering::html::CLASSES;
 use crate::rendering::junit;
 use crate::rendering::matrix::curves::curves;
@@ -51,7 +54,7 @@ pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
         *row = MatrixRow { variant: row.variant.clone(), settings: row.settings.clone(), ..MatrixRow::new(&result, row.directory.clone()) };
     }
     let summary = document::markdown(blocks(&matrix, Format::Markdown, Screen::none()));
-    write_file(&directory.join("summary.md"), &|output| output.write_all(summary.as_bytes()))?;
+    write_file(&directory.join(SUMMARY), &|output| output.write_all(summary.as_bytes()))?;
     write_html(directory.join(PAGE), &page(directory, &matrix))
 }
 
@@ -78,16 +81,36 @@ fn result_of(row: &MatrixRow, directory: &Path) -> Option<RunResult> {
     is_plain_name(&row.directory).then(|| read_result(&directory.join(&row.directory)))?
 }
 
+/// A suite for each run that was planned.
+pub(super) fn junit_suites(directory: &Path, matrix: &MatrixResult) -> Vec<TestSuite> {
+    let made = matrix.rows.iter().map(|row| match result_of(row, directory) {
+        Some(result) => junit::suite_of_run(&row.directory, &with_escaped_text(&result)),
+        None => junit::suite_of_missing_run(&row.directory),
+    });
+    made.chain(matrix.not_run.iter().map(|name| junit::suite_of_missing_run(name))).collect()
+}
+
+/// Why a matrix does not pass, if no single run may show that: Ctrl-C can come between two runs, and `verify` needs runs that are whole.
+fn ending(matrix: &MatrixResult) -> Option<Ending> {
+    if matrix.exit_code() == INTERRUPTED {
+        let reason = format!("The command was interrupted after {}.", counted(matrix.rows.len() as u64, "run"));
+        return Some(Ending { outcome: CommandOutcome::Interrupted, reasons: vec![reason] });
+    }
+    let verification = matrix.verification.as_ref().filter(|verification| verification.verdict == RunVerdict::Unknown)?;
+    Some(Ending { outcome: CommandOutcome::Unknown, reasons: verification.sentences(matrix) })
+}
+
 fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportError> {
-    let results: Vec<Option<RunResult>> =
-        matrix.rows.iter().map(|row| result_of(row, directory).map(|result| with_escaped_text(&result))).collect();
-    let made = matrix.rows.iter().zip(&results).map(|(row, result)| (row.directory.as_str(), result.as_ref()));
-    let junit = junit::of_runs(made.chain(matrix.not_run.iter().map(|name| (name.as_str(), None))));
-    write_file(&directory.join("junit.xml"), &|output| write!(output, "{junit}"))
+    let suites = junit_suites(directory, matrix);
+    let junit = match ending(matrix) {
+        Some(ending) => ending.junit_with(suites),
+        None => junit::xml(suites),
+    };
+    write_file(&directory.join(JUNIT), &|output| write!(output, "{junit}"))
 }
 
 fn write_verification(directory: &Path, matrix: &MatrixResult, verification: &Verification) -> Result<PathBuf, ReportError> {
-    write_file(&directory.join("summary.md"), &|output| output.write_all(markdown(matrix, verification).as_bytes()))?;
+    write_file(&directory.join(SUMMARY), &|output| output.write_all(markdown(matrix, verification).as_bytes()))?;
     let content = document::html(full_report(matrix, verification, Format::Html));
     write_html(directory.join(PAGE), &VerificationPage { matrix, verification, content })
 }
@@ -125,6 +148,27 @@ mod tests {
         }
         assert!(!page.contains("href=\"..") && !page.contains("<b>") && !page.contains("NaN"), "{page}");
         assert_eq!(page.matches("<svg").count(), 1, "there is no latency to be drawn");
+    }
+
+    #[test]
+    fn a_suite_that_does_not_pass_is_red_even_if_all_of_its_runs_passed() {
+        let directory = tempfile::tempdir().unwrap();
+        let result = RunResult { verdict: RunVerdict::Pass, exit_code: 0, ..describe(RunInfo::default()) };
+        fs::create_dir(directory.path().join("sale")).unwrap();
+        fs::write(directory.path().join("sale/result.json"), serde_json::to_vec(&result).unwrap()).unwrap();
+        let junit = |matrix: &MatrixResult| {
+            write_junit(directory.path(), matrix).unwrap();
+            fs::read_to_string(directory.path().join(JUNIT)).unwrap()
+        };
+        let mut matrix =
+            MatrixResult { verification: Some(Verification::default()), ..MatrixResult::new("verify".to_owned(), 7, 1, Vec::new()) };
+        matrix.finish("sale", &result, "sale".to_owned(), "sale".to_owned());
+        assert!(matrix.exit_code() == 0 && !junit(&matrix).contains("<error "));
+        matrix.rows[0].stopped_early = true;
+        matrix.leave_out(&[]);
+        assert!(matrix.exit_code() == 2 && junit(&matrix).contains("type=\"unknown\""));
+        matrix.interrupt();
+        assert!(junit(&matrix).contains("<error message=\"The command was interrupted after 1 run.\""));
     }
 
     #[test]

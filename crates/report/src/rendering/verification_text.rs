@@ -30,7 +30,7 @@ const LABEL_COLUMNS: usize = 12;
 
 impl Verification {
     /// Why the verdict is what it is, with every detail: for the page and the step summary.
-    fn sentences(&self, matrix: &MatrixResult) -> Vec<String> {
+    pub(super) fn sentences(&self, matrix: &MatrixResult) -> Vec<String> {
         let mut sentences = vec![self.headline(matrix)];
         sentences.extend(left_out::sentences(&self.left_out_members));
         for failed in &self.failures {

@@ -1,5 +1,6 @@
 //! The conclusion of a run: what happened, whose fault it is, and what to do next. Every output takes its words from here.
 
+pub mod ending;
 mod etcd;
 mod missed;
 mod shop;
@@ -162,7 +163,7 @@ fn with_reasons(headline: &str, reasons: &[String]) -> Conclusion<'static> {
     Conclusion { headline: headline.to_owned(), details: reasons.to_vec(), ..Conclusion::default() }
 }
 
-fn interruption(result: &RunResult) -> Option<String> {
+pub(super) fn interruption(result: &RunResult) -> Option<String> {
     let when = match result.load.seconds {
         load if load > 0.0 && result.load.offered + result.load.achieved > 0 => format!("{} into the measurement window", seconds(load)),
         _ => "before the measurement window".to_owned(),
