@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ticketcd_client::etcd::CollectorProgress;
 use ticketcd_client::record::clock::Skew;
-use ticketcd_client::record::{DriverQueue, PauseWatch, Sink};
+use ticketcd_client::record::{DriverQueue, Sink};
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
 use ticketcd_history::merging::clock::{ROUND_TRIP_MAX, uncertainty_max};
@@ -47,8 +47,6 @@ pub enum Placement {
 pub enum DriverError {
     #[error("cannot start driver {}: {}", .0.name(), io_reason(.1))]
     NotStarted(DriverIndex, io::Error),
-    #[error("cannot start a thread: {}", io_reason(.0))]
-    NoThread(io::Error),
     #[error(transparent)]
     Unreachable(KubernetesError),
     #[error("driver {}: {reason}", driver.name())]
@@ -69,7 +67,6 @@ pub struct Drivers {
     sent: AtomicU64,
     progress: Arc<OnceLock<CollectorProgress>>,
     shed: Arc<ShedQueue>,
-    _pauses: PauseWatch,
 }
 
 struct Driver {
@@ -118,8 +115,7 @@ impl Drivers {
             let welcome = Welcome { driver: index, skew, round_trip };
             std::thread::Builder::new().name(index.name()).spawn(move || poller.run(&welcome)).map_err(not_started)?;
         }
-        let pauses = PauseWatch::start(None, sink.clone()).map_err(DriverError::NoThread)?;
-        Ok(Self { drivers, sent: AtomicU64::new(0), progress, shed, _pauses: pauses })
+        Ok(Self { drivers, sent: AtomicU64::new(0), progress, shed })
     }
 
     /// Has every driver make its workers. They learn how far the collectors are from `progress`. Returns false if `stop` came first.

@@ -140,7 +140,7 @@ impl State {
                 self.connections = (self.connections.0 + u64::from(more.opened), self.connections.1 + u64::from(more.requested));
             }
             Event::Paused(Paused { from, until, driver }) => {
-                let who = driver.map_or_else(|| "the coordinator".to_owned(), |driver| format!("driver {}", driver.name()));
+                let who = driver.map_or_else(|| "ticketcd itself".to_owned(), |driver| format!("driver {}", driver.name()));
                 return Some((*until, format!("{who} was frozen for {}", duration(until - from))));
             }
             Event::Return(_) => self.responses += 1,

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::capacity::{self, Outcomes};
 use super::context::{start_drivers, start_testbed};
 use super::control_plane::ControlPlane;
+use super::disruptions::DisruptionWatch;
 use super::phases::run_phases;
 use super::setup::{LoadOrigin, RunError, Setup};
 use super::visit::Visit;
@@ -19,6 +20,7 @@ use crate::tasks::{blocking, spawn};
 /// Conducts a run, which `setup.interrupted` ends early. Whatever goes wrong on the way is recorded, and makes the run invalid.
 pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool) -> Result<(), RunError> {
     let (recorder, sink, links) = start_recording(setup, is_alone)?;
+    let disruptions = DisruptionWatch::start(&sink, setup.interrupted.clone())?;
     let ctrl_c = if watches_ctrl_c { Some(watch_ctrl_c(setup)?) } else { None };
     let control = start_control_plane(setup).await?;
     let mut visit = Visit::begin(setup, is_alone);
@@ -30,6 +32,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
     };
 
     visit.end(&sink).await;
+    drop(disruptions);
     record_end(setup, sink, outcome).await;
     control.stop().await;
     let recorded = blocking(|| recorder.finish()).await;
@@ -56,7 +59,6 @@ fn start_recording(setup: &Setup, is_alone: bool) -> Result<(Recorder, Sink, Rec
     let mut readers = readers::readers(setup, progress(setup, is_alone), &stop).map_err(unrecordable)?;
     readers.extend(step_judge);
     let (sink, queues, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
-    sink.follow_interrupt(setup.interrupted.clone());
     // An existing cluster does not slow down with this machine.
     if setup.guard.is_none() {
         sink.stretch_by(setup.time_factor);

@@ -283,6 +283,9 @@ impl RunContext<'_> {
     /// Records that a phase begins.
     pub(super) async fn enter(&self, phase: Phase) {
         self.sink.record(Event::Phase(PhaseBegan { at: self.sink.now(), phase })).await;
+        if phase == Phase::LoadOver {
+            self.metrics.sample_now();
+        }
     }
 
     /// Begins to give up on the members of an existing cluster that don't respond. The run's own faults must be over, because the

@@ -10,6 +10,7 @@ mod conduct;
 mod context;
 mod control_plane;
 pub mod directory;
+mod disruptions;
 mod drain_and_audit;
 mod dry_run;
 mod exec;

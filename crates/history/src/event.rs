@@ -93,6 +93,7 @@ pub enum Event {
     WebShop(Box<WebShopEvent>),
     Paused(Paused),
     Connecting(Connecting),
+    Interrupted(Interrupted),
 }
 
 recorded!(enum Event {
@@ -103,7 +104,7 @@ recorded!(enum Event {
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
     27 => DriverSample(value), 28 => DriverLost(value),
     30 => Program(value), 31 => Protocol(value), 32 => Probe(value), 33 => Impact(value), 34 => Admissions(value), 35 => WebShop(value),
-    36 => Paused(value), 37 => Connecting(value),
+    36 => Paused(value), 37 => Connecting(value), 38 => Interrupted(value),
 });
 
 impl Event {
@@ -145,6 +146,7 @@ impl Event {
             | Self::Load(LoadSample { at, .. })
             | Self::Calibrated(Calibrated { at, .. })
             | Self::Paused(Paused { until: at, .. })
+            | Self::Interrupted(Interrupted { at })
             | Self::AuditClosed(AuditClosed { at, .. })
             | Self::Invalid(Invalid { at, .. })
             | Self::Ended(Ended { at, .. }) => *at,
@@ -363,6 +365,14 @@ pub struct WorkerClosed {
 }
 
 recorded!(WorkerClosed { worker, last_sequence });
+
+/// The user has pressed Ctrl-C. From this event on, buyers neither retry nor resend.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Interrupted {
+    pub at: Nanos,
+}
+
+recorded!(Interrupted { at });
 
 /// The run is over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

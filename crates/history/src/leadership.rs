@@ -72,6 +72,12 @@ impl LeaderTracker {
         claims.max_by_key(|leadership| leadership.term)
     }
 
+    /// Whether a majority follows a leader in this term, even if that leader does not respond itself.
+    pub fn is_followed_in(&self, term: u64) -> bool {
+        let follows = |report: &&Report| report.leader_id != 0 && report.term == term;
+        self.reports.iter().flatten().filter(follows).count() * 2 > self.reports.len()
+    }
+
     fn has_majority(&self, leader: &Report) -> bool {
         let follows = |report: &&Report| report.leader_id == leader.member_id && report.term == leader.term;
         self.reports.iter().flatten().filter(follows).count() * 2 > self.reports.len()

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -40,26 +41,40 @@ pub struct Source {
 
 /// Reads every member's metrics until it is stopped or dropped.
 #[derive(Debug)]
-pub struct MetricsReader(JoinSet<()>);
+pub struct MetricsReader {
+    tasks: JoinSet<()>,
+    extra_samples: watch::Sender<()>,
+}
 
 impl MetricsReader {
     /// Starts reading. `sources` are in the order of the members.
     pub fn start(sources: Vec<Source>, sink: &Sink) -> Self {
-        Self((0..).map(MemberIndex).zip(sources).map(|(member, source)| read_on(member, source, sink.clone())).collect())
+        let extra_samples = watch::Sender::new(());
+        let members = (0..).map(MemberIndex).zip(sources);
+        let tasks = members.map(|(member, source)| read_on(member, source, sink.clone(), extra_samples.subscribe())).collect();
+        Self { tasks, extra_samples }
+    }
+
+    /// Has every member read at once, without waiting for the samples. A figure that grows peaks when the load ends, between two periods.
+    pub fn sample_now(&self) {
+        self.extra_samples.send_replace(());
     }
 
     /// Stops reading; returns when nothing more will be recorded.
     pub async fn stop(mut self) {
-        self.0.shutdown().await;
+        self.tasks.shutdown().await;
     }
 }
 
 /// Reads one member for ever.
-async fn read_on(member: MemberIndex, source: Source, sink: Sink) {
+async fn read_on(member: MemberIndex, source: Source, sink: Sink, mut extra_samples: watch::Receiver<()>) {
     let mut ticks = interval(sink.stretched(PERIOD).min(PERIOD_MAX));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        ticks.tick().await;
+        tokio::select! {
+            _ = ticks.tick() => {}
+            Ok(()) = extra_samples.changed() => ticks.reset(),
+        }
         let incarnation = (source.incarnation)();
         let metrics = read(&source.endpoint, &source.security).await;
         // When it was restarted meanwhile, it is not known which of the two processes responded.
