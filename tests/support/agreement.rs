@@ -85,7 +85,7 @@ type Rules = Vec<(&'static str, bool)>;
 fn counts(result: &RunResult) -> Rules {
     let load = &result.load;
     let (outcomes, orders) = (load.outcomes.unwrap_or_default(), load.order_outcomes.unwrap_or_default());
-    let is_rate = |rate: f64, count: u64| load.seconds == 0.0 || (rate * load.seconds - count as f64).abs() < 0.01;
+    let is_rate = |rate: f64, count: u64| load.seconds == 0.0 || (rate * load.rate_seconds() - count as f64).abs() < 0.01;
     let parts = [
         orders.sold,
         orders.accepted,
@@ -96,16 +96,26 @@ fn counts(result: &RunResult) -> Rules {
         orders.failed,
         orders.unfinished,
     ];
+    let (failed, ended) = load.failed_of_ended();
     let by_fault: u64 = result.faults.iter().filter_map(|fault| fault.failed_operations).sum();
     let is_revenue_right = result.checks.iter().any(|finding| finding.name == "revenue" && finding.verdict == Verdict::Pass);
     let mut outages = result.faults.iter().filter_map(|fault| fault.availability.as_ref()?.write_outage);
     vec![
         ("the outcomes add up to the operations", (outcomes.due(), outcomes.ended()) == (load.offered, load.achieved)),
         ("the outcomes of orders add up to the orders", parts.iter().sum::<u64>() == load.orders() && orders.sold == load.sold),
-        ("failed orders are failed operations", orders.failed <= outcomes.failed() && load.failed_operations == Some(outcomes.failed())),
+        (
+            "failed orders are failed operations",
+            orders.all_failed() <= outcomes.failed() && load.failed_operations == Some(outcomes.failed()),
+        ),
         ("no failure is counted twice", by_fault.max(load.failures.iter().map(|group| group.operations).sum()) <= outcomes.failed()),
         ("the rate of sales is their count over the duration", is_rate(load.purchases_per_second, load.sold_in_time())),
-        ("the throughput is its count over the duration", is_rate(load.operations_per_second, load.succeeded_in_time())),
+        ("the throughput is its count over the duration", is_rate(load.operations_per_second, load.rated_successes())),
+        ("the error rate is its count over the operations", load.failed_share == (ended > 0).then(|| failed as f64 / ended as f64)),
+        ("no rate or share counts a sold-out response", ended + orders.sold_out <= load.achieved),
+        (
+            "the sale has every order that was sold",
+            load.sale.is_none_or(|sale| sale.orders.sold == load.sold && sale.counts.seconds <= load.seconds),
+        ),
         ("the series adds up to the sales", result.series.iter().map(|second| second.sold).sum::<u64>() == load.sold_in_time()),
         (
             "only existing ticket types sell out",
@@ -280,7 +290,7 @@ fn sentences(result: &RunResult, text: &str) -> Rules {
     let mut unchecked = result.program.iter().flat_map(|program| &program.not_checked);
     let sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.stock > 0 && tickets.sold >= tickets.stock);
     vec![
-        ("100% of the operations means all", !line("Failed").contains("(100%)") || load.succeeded() == 0),
+        ("100% of the operations means all", !line("Failed").contains("(100%") || load.failed_share == Some(1.0)),
         (
             "100% of the transactions means all",
             !text.contains("conflicts: 100%") || load.attempts.is_some_and(|all| all.failed_compares == all.all()),

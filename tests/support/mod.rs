@@ -35,9 +35,11 @@ pub fn etcd() -> EtcdBinary {
 
 /// How many lines a summary has on a quiet machine. Tests that run side by side disturb each other.
 pub fn undisturbed_lines(summary: &str) -> usize {
-    let from_warning = summary.lines().skip_while(|line| !line.starts_with("  Disturbed "));
-    let warning = from_warning.enumerate().take_while(|(index, line)| *index == 0 || line.starts_with("     "));
-    summary.lines().count() - warning.count()
+    let lines_of = |label: &str| {
+        let from_warning = summary.lines().skip_while(|line| !line.starts_with(label));
+        from_warning.enumerate().take_while(|(index, line)| *index == 0 || line.starts_with("     ")).count()
+    };
+    summary.lines().count() - lines_of("  Disturbed ") - lines_of("  Interrupted ")
 }
 
 /// Its file.

@@ -20,7 +20,7 @@ pub use deciding::{capacity, decide, expectation, flaws, objectives, program, re
 pub use measuring::{
     availability, bottleneck, configurations, coverage, coverage_points, disk_latency, distribution, emergency_stop, environment_failures,
     failure_causes, failures, figure, growth, in_flight, latency, leadership, member_figures, member_outages, member_remarks, operations,
-    orders, rate_search, resources, restores, rollback, series, settling, statistics, steps, upgrade, windows,
+    orders, rate_search, resources, restores, rollback, sale, series, settling, statistics, steps, upgrade, windows,
 };
 pub use rendering::{canary, comparison, drawing, export, index, matrix, matrix_page, summary, synthetic, verification_text};
 // The module, and the function of the same name.

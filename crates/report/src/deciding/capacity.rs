@@ -118,6 +118,10 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
             Metric::OperationsPerSecond => Ok(Figure::exact(succeeded_per_second, Unit::PerSecond).based_on(succeeded)),
             _ => metrics::measure(metric, &window.name, statistics, lines),
         };
+        // Such a step is reported as mostly unsold. If it were missed, the stock would pass for the cluster's limit.
+        if matches!(measured, Err(NotMeasured::SoldOut)) {
+            continue;
+        }
         let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, &measured, false, None);
         if judged.outcome != ObjectiveOutcome::Met {
             let value = judged.value().unwrap_or_else(|| "not measured".to_owned());

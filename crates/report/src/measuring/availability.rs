@@ -11,7 +11,8 @@ use crate::numbers::{count, counted};
 /// What a part of a run cost its clients.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AvailabilityResult {
-    /// The longest time without a successful write; none when the load sent no write.
+    /// The longest time in which no write was both sent and acknowledged; none when the load sent no write. Responses to earlier writes
+    /// can still arrive in it.
     pub write_outage: Option<Outage>,
     /// The same for linearizable reads.
     pub read_outage: Option<Outage>,
@@ -107,6 +108,16 @@ impl LoadAvailability {
 impl Outage {
     pub(crate) fn length(self) -> String {
         self.figure().in_cell()
+    }
+
+    /// The pauses of a load that ticketcd slowed down look like outages, so the length is then an upper bound. If it is a lower bound
+    /// as well, nothing is known.
+    pub(crate) fn length_in(self, was_slowed: bool) -> Option<String> {
+        match (was_slowed, self.is_lower_bound) {
+            (false, _) => Some(self.length()),
+            (true, false) => Some(format!("≤{}", self.length())),
+            (true, true) => None,
+        }
     }
 
     pub(crate) fn figure(self) -> Figure {

@@ -16,8 +16,8 @@ pub struct Distribution {
     pub(crate) histogram: Histogram<u64>,
     /// The same without the lower bounds, once there are any.
     measured: Option<Histogram<u64>>,
-    /// How long the operations took that ended with an error, once there are any.
-    errors: Option<Histogram<u64>>,
+    /// How long the operations took that ended with an error or a sold-out response, once there are any.
+    left_out: Option<Histogram<u64>>,
     pub unmeasured: Unmeasured,
 }
 
@@ -28,7 +28,7 @@ impl Distribution {
 
     /// Latencies that were all measured.
     pub(crate) fn exact(clock: Clock, histogram: Histogram<u64>) -> Self {
-        Self { clock, histogram, measured: None, errors: None, unmeasured: Unmeasured::default() }
+        Self { clock, histogram, measured: None, left_out: None, unmeasured: Unmeasured::default() }
     }
 
     pub(crate) fn collect(samples: impl Iterator<Item = Sample>, clock: Clock) -> Self {
@@ -54,8 +54,9 @@ impl Distribution {
             Outcome::Unfinished => self.unmeasured.unfinished += 1,
         }
         self.unmeasured.declined += u64::from(sample.outcome == Outcome::Declined);
-        if sample.outcome == Outcome::Error {
-            record(self.errors.get_or_insert_with(empty_histogram), sample.took_us(self.clock), 1);
+        self.unmeasured.sold_out += u64::from(sample.is_refusal());
+        if sample.outcome == Outcome::Error || sample.is_refusal() {
+            return record(self.left_out.get_or_insert_with(empty_histogram), sample.took_us(self.clock), 1);
         }
         let Some(microseconds) = sample.microseconds(self.clock) else { return };
         if sample.outcome.is_lower_bound() {
@@ -117,10 +118,10 @@ impl Distribution {
         self.worst_case(statistic, self.count() + unsent)
     }
 
-    /// Like [`Self::at_most`], but also counts each error that would raise the statistic, with the time that its client waited. Errors are
-    /// left out because quick ones would flatter a latency, but leaving out slow ones flatters it too.
+    /// Like [`Self::at_most`], but also counts each error or sold-out response that would raise the statistic, with the time that its
+    /// client waited. They are left out because quick ones would flatter a latency, but leaving out slow ones flatters it too.
     pub(crate) fn at_most_with_errors(mut self, statistic: Statistic) -> f64 {
-        let errors = self.errors.take().filter(|_| statistic != Statistic::Stddev);
+        let errors = self.left_out.take().filter(|_| statistic != Statistic::Stddev);
         let errors = errors.iter().flat_map(Histogram::iter_recorded).map(|error| (error.value_iterated_to(), error.count_at_value()));
         for (microseconds, operations) in errors.collect::<Vec<_>>().into_iter().rev() {
             if microseconds as f64 / 1e3 <= self.at_most(statistic) {

@@ -37,7 +37,7 @@ pub struct DriverResult {
 /// A time in which a driver or the coordinator did not work, which says nothing about etcd.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Interruption {
-    /// `d1`, … or `coordinator`.
+    /// `d1`, … or `coordinator`, or `ticketcd` in a run without drivers.
     pub process: String,
     /// When it last reported before it was lost, or else when it was first frozen, in seconds since the run began.
     pub start_seconds: f64,
@@ -46,6 +46,9 @@ pub struct Interruption {
     /// Whether it was lost in the end.
     pub is_lost: bool,
 }
+
+/// The name of the process of a run without drivers.
+pub(crate) const ONLY_PROCESS: &str = "ticketcd";
 
 /// If processes were interrupted for less than this share of a window, rates and loads were practically the intended ones.
 pub(crate) const INTERRUPTED_SHARE_MAX: f64 = 0.01;
@@ -79,10 +82,11 @@ impl Drivers {
     pub(crate) fn interruptions(&self, window: &Window) -> Vec<Interruption> {
         let losses = self.last_reports().map(|(driver, from)| Paused { from, until: Nanos::MAX, driver: Some(driver) });
         let overlapping = self.pauses.iter().copied().chain(losses).filter(|time| time.from < window.until && time.until > window.from);
+        let main_process = if self.samples.is_empty() { ONLY_PROCESS } else { PodInfo::COORDINATOR };
         let interruption = |(driver, times): (Option<DriverIndex>, Vec<Paused>)| {
             let loss = times.iter().find(|time| time.until == Nanos::MAX);
             Interruption {
-                process: driver.map_or_else(|| PodInfo::COORDINATOR.to_owned(), DriverIndex::name),
+                process: driver.map_or_else(|| main_process.to_owned(), DriverIndex::name),
                 start_seconds: seconds(loss.unwrap_or(&times[0]).from),
                 seconds: seconds(times.iter().map(|time| time.until.min(window.until) - time.from.max(window.from)).sum()),
                 is_lost: loss.is_some(),

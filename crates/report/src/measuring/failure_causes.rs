@@ -202,30 +202,58 @@ impl Record for FailedAttempt {
     }
 }
 
+/// An operation that failed.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Failed {
+    attempt: FailedAttempt,
+    /// The position of its error.
+    error: usize,
+    /// When it was due and when it ended, if it is an order.
+    order: Option<(Nanos, Nanos)>,
+}
+
+impl Failed {
+    /// The positions of the faults that it belongs to, the likeliest first. An order waits for other buyers, for locks and for the shop,
+    /// so a fault can make it fail in ways that its last request doesn't show. It therefore belongs to a fault that it overlapped, unless
+    /// its error proves another cause.
+    fn faults(&self, timeline: &Timeline) -> Vec<usize> {
+        let explaining = self.attempt.faults(timeline);
+        let is_of_quota = matches!(self.attempt.cause, FailureCause::NoSpace | FailureCause::HeldBack);
+        let Some((due, done)) = self.order else { return explaining };
+        if !explaining.is_empty() || is_of_quota {
+            return explaining;
+        }
+        let near = timeline.active(due.saturating_sub(FOLLOW_ON_TIME - 1), done);
+        let with_effect = near.filter(|(_, fault)| fault.assessment.is_none_or(|assessment| assessment.had_effect));
+        let likelihood = |fault: &FaultHistory| (fault.is_active(due, done), !fault.only_slows(), fault.can_stop_quorum, fault.from);
+        with_effect.sorted_by_key(|(_, fault)| Reverse(likelihood(fault))).map(|(index, _)| index).collect()
+    }
+}
+
 /// The operations that failed. They are grouped at the end, because a fault is recorded only once it is injected.
 #[derive(Default)]
 pub(crate) struct FailedOperations {
-    /// Each with the position of its error.
-    attempts: Spool<(Nanos, (FailedAttempt, usize))>,
+    failed: Spool<(Nanos, Failed)>,
     errors: Vec<String>,
 }
 
 impl FailedOperations {
-    pub(crate) fn add(&mut self, attempt: FailedAttempt, error: &str) {
+    /// `order` is when the operation was due and when it ended, if it is an order.
+    pub(crate) fn add(&mut self, attempt: FailedAttempt, error: &str, order: Option<(Nanos, Nanos)>) {
         let known = self.errors.iter().position(|known| known == error);
         if known.is_none() && self.errors.len() < ERRORS_MAX {
             self.errors.push(error.to_owned());
         } else if known.is_none() && self.errors.len() == ERRORS_MAX {
             self.errors.push("another error".to_owned());
         }
-        self.attempts.push((attempt.done, (attempt, known.unwrap_or(self.errors.len() - 1))));
+        self.failed.push((attempt.done, Failed { attempt, error: known.unwrap_or(self.errors.len() - 1), order }));
     }
 
     /// For each fault, the operations of which it is the likeliest cause.
     pub(crate) fn by_fault(&self, timeline: &Timeline) -> Vec<u64> {
         let mut operations = vec![0; timeline.faults.len()];
-        for (_, (attempt, _)) in self.attempts.iter() {
-            if let Some(fault) = attempt.faults(timeline).first() {
+        for (_, failed) in self.failed.iter() {
+            if let Some(fault) = failed.faults(timeline).first() {
                 operations[*fault] += 1;
             }
         }
@@ -235,8 +263,8 @@ impl FailedOperations {
     /// The most frequent first.
     pub(crate) fn groups(&self, timeline: &Timeline) -> Vec<FailureGroup> {
         let mut groups = FxHashMap::default();
-        for (_, (attempt, error)) in self.attempts.iter() {
-            let faults = attempt.faults(timeline);
+        for (_, failed @ Failed { attempt, error, .. }) in self.failed.iter() {
+            let faults = failed.faults(timeline);
             let was_down =
                 faults.first().zip(attempt.member).is_some_and(|(fault, member)| has_ended_process(&timeline.faults[*fault], member));
             let cause = if was_down && attempt.cause == FailureCause::Connection { FailureCause::Down } else { attempt.cause_in(timeline) };
@@ -298,7 +326,7 @@ mod tests {
             (2, 21, "ResourceExhausted", "etcdserver: too many requests"),
         ] {
             let cause = FailureCause::of(code, message);
-            failed.add(FailedAttempt { member: Some(MemberIndex(member)), cause, sent: at * SECOND, done: at * SECOND + 1 }, message);
+            failed.add(FailedAttempt { member: Some(MemberIndex(member)), cause, sent: at * SECOND, done: at * SECOND + 1 }, message, None);
         }
         let described: Vec<FaultResult> = timeline.faults.iter().map(|fault| fault.described.clone()).collect();
         let phrases: Vec<String> = failed.groups(&timeline).iter().map(|group| group.phrase(&described)).collect();

@@ -1,4 +1,4 @@
-//! Operations that failed: the cluster refused them, did not respond in time, or could not be reached.
+//! Operations that failed: the cluster refused them, did not respond in time or could not be reached, or the shop's code lost them.
 //!
 //! An order that the shop declines has not failed. It found too few tickets or lost them to another buyer, which is correct processing.
 
@@ -257,7 +257,7 @@ impl Failures {
             OrderOutcome::Rejected { cause, reason } => {
                 let timed_out = *cause == RejectionCause::TimedOut || error_table::causes_in(reason).any(|cause| cause == Cause::Timeout);
                 let unattributed = || FailedOperation { error: Some(reason.clone()), timed_out, ..FailedOperation::NO_RESPONSE };
-                let failed = request.or_else(|| self.claim(reason)).or_else(|| is_of_cluster(*cause).then(unattributed))?;
+                let failed = request.or_else(|| self.claim(reason)).or_else(|| is_failure(*cause).then(unattributed))?;
                 Some(FailedOperation { failure: Failure::Refused, timed_out: timed_out || failed.timed_out, ..failed })
             }
         }
@@ -294,17 +294,22 @@ impl Failures {
     }
 }
 
-/// Whether an order was rejected because the cluster failed or had no room, and not because of the order, the stock or the buyer.
-fn is_of_cluster(cause: RejectionCause) -> bool {
-    use RejectionCause::{HeldBack, NoLock, RefusedByEtcd, ShopUnavailable, TimedOut, Unavailable, Unstated};
-    // Earlier versions recorded no cause; most such orders reached no member.
-    matches!(cause, Unstated | Unavailable | TimedOut | RefusedByEtcd | NoLock | ShopUnavailable | HeldBack)
+/// Whether an order was rejected because the cluster or the shop's code failed, and not because of the order, the stock or the buyer.
+/// This `match` has no wildcard, so that a new cause cannot pass for a proper response.
+fn is_failure(cause: RejectionCause) -> bool {
+    use RejectionCause::*;
+    match cause {
+        // Earlier versions recorded no cause; most such orders reached no member.
+        Unstated | Unavailable | TimedOut | RefusedByEtcd | NoLock | HeldBack => true,
+        ShopUnavailable | ScriptFailed | UnreadableValue | Overflow => true,
+        InvalidOrder | NotFound | NotPaid | Cancelled | ReservationLost | Script | Shop | SeatTaken | StrategyEnded => false,
+    }
 }
 
 /// An error with which requests of the counted load ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RequestError {
-    /// The name of its gRPC code, or `Timeout` when there was no response in time.
+    /// The name of its gRPC code, or `Timeout` when there was no response in time. Empty if an order failed although no request did.
     pub code: String,
     /// Its message.
     pub message: String,
@@ -332,16 +337,19 @@ pub(crate) struct RequestErrors(BTreeMap<(String, String), RequestError>);
 
 impl RequestErrors {
     pub(crate) fn count_request(&mut self, request: &FailedRequest<'_>) {
-        let key = (request.code.to_owned(), request.message.to_owned());
-        if self.0.len() < ERRORS_MAX || self.0.contains_key(&key) {
-            let unseen = |(code, message): &(String, String)| RequestError {
-                code: code.clone(),
-                message: message.clone(),
-                requests: 0,
-                operations: Some(0),
-            };
-            self.0.entry(key).or_insert_with_key(unseen).requests += 1;
+        if let Some(error) = self.entry(request.code, request.message) {
+            error.requests += 1;
         }
+    }
+
+    /// `None` if the error is new, and there are too many others.
+    fn entry(&mut self, code: &str, message: &str) -> Option<&mut RequestError> {
+        let key = (code.to_owned(), message.to_owned());
+        if self.0.len() >= ERRORS_MAX && !self.0.contains_key(&key) {
+            return None;
+        }
+        let unseen = || RequestError { code: code.to_owned(), message: message.to_owned(), requests: 0, operations: Some(0) };
+        Some(self.0.entry(key).or_insert_with(unseen))
     }
 
     /// Counts the error of a failed HTTP request to a web shop.
@@ -358,11 +366,15 @@ impl RequestErrors {
         self.count_request(&FailedRequest { at: 0, failure: Failure::Error, code: "HTTP", message });
     }
 
-    /// Counts an operation that failed with this error, or with a reason that quotes one.
+    /// Counts an operation that failed with this error, or with a reason that quotes one. Any other reason is an error of its own.
     pub(crate) fn count_operation(&mut self, reason: &str) {
         let quoted = self.0.values_mut().filter(|error| reason.contains(error.in_words()));
-        if let Some(error) = quoted.max_by_key(|error| error.in_words().len()) {
+        if let Some(error) = quoted.max_by_key(|error| (error.requests > 0, error.in_words().len())) {
             *error.operations.get_or_insert_default() += 1;
+        } else if !reason.is_empty()
+            && let Some(error) = self.entry("", reason)
+        {
+            error.operations = Some(1);
         }
     }
 
@@ -463,6 +475,14 @@ mod tests {
         }
         assert_eq!(failures.of_order(order, &rejected(RejectionCause::RefusedByEtcd)).unwrap().failure, Failure::Refused);
         assert_eq!(failures.of_order(order, &OrderOutcome::Unknown).unwrap().failure, Failure::NoResponse);
+    }
+
+    #[test]
+    fn an_order_that_the_code_of_the_shop_loses_has_failed() {
+        for cause in [RejectionCause::ScriptFailed, RejectionCause::ShopUnavailable, RejectionCause::UnreadableValue] {
+            let outcome = OrderOutcome::Rejected { reason: String::new(), cause };
+            assert!(Failures::default().of_order(OrderKey { buyer: 1, sequence: 1 }, &outcome).is_some(), "{cause:?}");
+        }
     }
 
     #[test]

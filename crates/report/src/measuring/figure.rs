@@ -47,6 +47,8 @@ pub(crate) enum Precision {
         /// Shed operations make a service time uncertain without giving it a lower bound, because they were never sent.
         is_lower_bound: bool,
         timeout: Timeout,
+        /// Whether the value includes the sold-out responses, because they raise it.
+        has_slow_refusals: bool,
     },
 }
 
@@ -62,6 +64,8 @@ pub(crate) enum Unfinished {
     /// Writes whose events could not be timed on ticketcd's own watches.
     Collectors,
     Recovery,
+    /// A size that was larger in the first sample after its window.
+    Growth,
     /// Members that were running, but could not be measured.
     Members(Vec<String>),
     /// A result file keeps the mark of a lower bound, but not its cause.
@@ -93,6 +97,8 @@ pub struct Unmeasured {
     pub rejected: u64,
     /// Of these, the orders that the cluster served and the shop declined.
     pub declined: u64,
+    /// Orders that were answered "sold out". They are left out too, but are not among `rejected`.
+    pub sold_out: u64,
     /// The shortest of the lower bounds, milliseconds. Percentiles below it are exact.
     pub shortest_bound_ms: Option<f64>,
 }
@@ -115,13 +121,19 @@ impl Unmeasured {
 
     /// `12 failed operations are left out`; none if there are none.
     pub fn left_out(&self) -> Option<String> {
-        let verb = if self.rejected == 1 { "is" } else { "are" };
         let noun = match self.declined {
             0 => "failed operation",
             declined if declined == self.rejected => "declined operation",
             _ => "failed or declined operation",
         };
-        (self.rejected > 0).then(|| format!("{} {verb} left out", counted(self.rejected, noun)))
+        let rejected = counted(self.rejected, noun);
+        match (self.sold_out, self.rejected) {
+            (0, 0) => None,
+            (0, 1) => Some(format!("{rejected} is left out")),
+            (0, _) => Some(format!("{rejected} are left out")),
+            (_, 0) => Some("sold-out responses are left out".to_owned()),
+            _ => Some(format!("sold-out responses and {rejected} are left out")),
+        }
     }
 
     /// Both of the above, for a note below a table.
@@ -243,6 +255,7 @@ pub(crate) enum NotMeasured {
     NoPhase(String),
     NoLatency,
     NothingTimed,
+    SoldOut,
     NoDuration,
     NoSearch,
     NoRequestOf(Access),

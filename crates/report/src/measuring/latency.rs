@@ -19,7 +19,7 @@ use ticketcd_history::annotation::Purpose;
 use crate::measuring::distribution::{Distribution, Unmeasured, percentile_ms};
 use crate::measuring::figure::Figure;
 use crate::measuring::intervals::Intervals;
-use crate::measuring::ramp_up::counted_at;
+use crate::measuring::ramp_up::{counted_at, rated_at};
 use crate::measuring::spool::Spool;
 use crate::measuring::windows::Window;
 
@@ -28,7 +28,8 @@ pub use ticketcd_base::settings::metric::{Clock, Statistic, Timed};
 pub use crate::measuring::operations::Sample;
 
 /// Percentiles of one kind of operation in one window on one clock, in milliseconds. Rejected operations are left out, because a quick
-/// refusal does not make a cluster fast. Operations that timed out, were shed or did not finish count with their lower bounds.
+/// refusal does not make a cluster fast. So are sold-out responses, and the load after a sell-out. Operations that timed out, were shed or
+/// did not finish count with their lower bounds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LatencyLine {
     /// What was timed: `purchase`, `purchase.sold`, `search`, …
@@ -118,12 +119,12 @@ impl Default for Tally {
 
 impl Tally {
     fn add(&mut self, sample: &Sample, window: &Window) {
-        if window.due().contains(&sample.due) {
+        if window.covers(sample) {
             self.due += 1;
             self.has_sales |= sample.sold;
             self.latencies.iter_mut().for_each(|latencies| latencies.add(sample));
         }
-        if counted_at(sample, window).is_some() {
+        if rated_at(sample, window).is_some() {
             self.succeeded += 1;
             self.sold += u64::from(sample.sold);
         }
@@ -175,7 +176,8 @@ impl<'window> Histograms<'window> {
         let lines = self.timed(operations).map(|(operation, clock, tally, latencies)| {
             // The other orders of this line were cut short, and are no sales.
             let succeeded = if operation == Timed::SoldPurchase { tally.sold } else { tally.succeeded };
-            let [per_second, sold_per_second] = [succeeded, tally.sold].map(|operations| per_second(operations, self.window.seconds()));
+            let seconds = if operation.is_housekeeping() { self.window.seconds() } else { self.window.until_sold_out().seconds() };
+            let [per_second, sold_per_second] = [succeeded, tally.sold].map(|operations| per_second(operations, seconds));
             LatencyLine { per_second, sold_per_second, ..summarize(operation, &self.window.name, clock, latencies) }
         });
         lines.collect()
@@ -239,7 +241,12 @@ pub(crate) fn is_load(operation: Timed) -> bool {
     matches!(operation, Timed::All(_)) && !operation.is_housekeeping()
 }
 
-/// How many successes of the load count in a window, and how many of them were sales. Every rate counts these.
+/// How many successes of the load count in the rate of a window.
+pub(crate) fn rated_in(samples: &Spool<Sample>, window: &Window) -> u64 {
+    samples.range(window.due()).filter(|sample| sample.is_load() && rated_at(sample, window).is_some()).count() as u64
+}
+
+/// How many operations of the load succeeded in a window, sold-out responses included, and how many of them were sales.
 pub(crate) fn succeeded_in(samples: &Spool<Sample>, window: &Window) -> (u64, u64) {
     let succeeded = samples.range(window.due()).filter(|sample| sample.is_load() && counted_at(sample, window).is_some());
     succeeded.fold((0, 0), |(all, sold), sample| (all + 1, sold + u64::from(sample.sold)))
@@ -312,7 +319,7 @@ pub(crate) fn write_log(mut output: impl Write, samples: &Spool<Sample>, load: O
     let Some(load) = load else { return Ok(()) };
     let operations = possible_operations(has_sales).collect_vec();
     for interval in Intervals::of(load).all() {
-        let window = Window { from: interval.moments.start, until: interval.moments.end, ..Window::default() };
+        let window = Window { from: interval.moments.start, until: interval.moments.end, sold_out: load.sold_out, ..Window::default() };
         let (start, length) = (Duration::from_secs(interval.second), Duration::from_nanos(interval.length));
         for (operation, clock, _, latencies) in Histograms::of(samples, &window).timed(&operations) {
             log.write_histogram(&latencies.histogram, start, length, Tag::new(&tag(operation, clock)))

@@ -39,8 +39,10 @@ pub struct Reign {
 pub struct LeadershipLog {
     tracker: LeaderTracker,
     reigns: Vec<Reign>,
-    /// Whether anything but the silence of followers has put the last leader in doubt since a majority last reported it.
+    /// Whether anything but the silence of a minority, or of followers, has put the last leader in doubt since a majority last reported it.
     is_contested: bool,
+    /// Whether the last leader failed to respond when it was last asked.
+    is_leader_silent: bool,
     /// The faults in force that have paused a member. A follower that is silent for that reason follows nobody.
     pauses: Vec<u32>,
     /// The leaders that the live output has named.
@@ -61,9 +63,16 @@ impl LeadershipLog {
             Event::Sample(sample) => {
                 self.tracker.observe(sample.member, sample.status.as_ref());
                 let has_led = self.reigns.last().is_some_and(|reign| reign.leader.member == sample.member);
-                self.is_contested |= sample.status.as_ref().map_or(has_led || !self.pauses.is_empty(), |status| {
-                    status.leader_id == 0 || has_led && status.leader_id != status.member_id
-                });
+                if has_led {
+                    self.is_leader_silent = sample.status.is_none();
+                }
+                // A leader whose database is blocked cannot report its status, but it still leads if a majority follows it.
+                let is_followed = self.reigns.last().is_some_and(|reign| self.tracker.is_followed_in(reign.leader.term));
+                self.is_contested |= self.is_leader_silent && !is_followed;
+                self.is_contested |= sample
+                    .status
+                    .as_ref()
+                    .map_or(!self.pauses.is_empty(), |status| status.leader_id == 0 || has_led && status.leader_id != status.member_id);
                 // A member that lets the request time out has been silent since it was asked.
                 self.update(if sample.status.is_some() { sample.at } else { sample.at.saturating_sub(sample.took) });
             }
@@ -104,6 +113,7 @@ impl LeadershipLog {
         let current = self.tracker.current();
         let was_contested = self.is_contested;
         self.is_contested &= current.is_none();
+        self.is_leader_silent &= current.is_none();
         // Followers with a slow disk are late with their status, but still follow a leader that keeps claiming its role.
         if let Some(last) = self.reigns.last_mut().filter(|last| Some(last.leader) == current && !was_contested) {
             last.until = None;

@@ -20,6 +20,7 @@ use crate::measuring::in_flight::InFlight;
 use crate::measuring::operations::{Outcome, OutcomeCounts, Sample};
 use crate::measuring::orders::OrderCounts;
 use crate::measuring::ranked::Ranked;
+use crate::measuring::sale::SaleResult;
 use crate::measuring::spool::Spool;
 use crate::measuring::steady_state::{SlowStart, SteadyState};
 use crate::numbers::{counted, milliseconds};
@@ -90,14 +91,18 @@ pub struct LoadResult {
     /// What became of the orders, in the words of the summary. None in results of earlier builds, and without orders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order_outcomes: Option<OrderCounts>,
+    /// The part of the load that the rates, shares and latencies describe. None if that is all of it, because the sale did not end early
+    /// and no order was answered "sold out". The other counts here always cover all of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sale: Option<SaleResult>,
     /// Operations other than orders that were refused or got no response.
     #[serde(default)]
     pub failed: u64,
-    /// Operations of all kinds that failed: the cluster refused them, did not respond in time, or could not be reached. An order that
-    /// finds too few tickets or loses them to another buyer has not failed.
+    /// Operations of all kinds that failed: the cluster refused them, did not respond in time or could not be reached, or the shop's
+    /// code lost them. An order that finds too few tickets or loses them to another buyer has not failed.
     #[serde(default)]
     pub failed_operations: Option<u64>,
-    /// The same as a share of `achieved`, from 0 to 1; none when no operation ended.
+    /// The same as a share of `achieved`, from 0 to 1; none when no operation ended. If there is a `sale`, it is the share in its `outcomes`.
     #[serde(default)]
     pub failed_share: Option<f64>,
     /// Of the failed operations, those that may have been carried out nevertheless.
@@ -129,9 +134,10 @@ pub struct LoadResult {
     /// How many processes of a purchase script served the buyers. An order that waits for one of them does not count as in flight.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub script_copies: Option<u32>,
-    /// Orders sold per second: `sold` without `sold_late`, divided by `seconds`.
+    /// Orders sold per second: `sold` without `sold_late`, divided by `sale.seconds`, or else by `seconds`.
     pub purchases_per_second: f64,
-    /// Operations of all kinds that succeeded per second: `outcomes.succeeded` without `succeeded_late`, divided by `seconds`.
+    /// Operations of all kinds that succeeded per second: `outcomes.succeeded` without `succeeded_late`, divided by `seconds`. If there
+    /// is a `sale`, it is `sale.succeeded_in_time` divided by `sale.seconds`.
     pub operations_per_second: f64,
     /// Keys per second that the successful puts and transactions of the workload `kv` wrote. None if it has no transactions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -212,7 +218,27 @@ impl LoadResult {
         self.sold.saturating_sub(self.sold_late)
     }
 
+    /// The duration behind the rates.
+    pub fn rate_seconds(&self) -> f64 {
+        self.sale.map_or(self.seconds, |sale| sale.counts.seconds)
+    }
+
     /// The count behind `operations_per_second`.
+    pub fn rated_successes(&self) -> u64 {
+        self.sale.map_or(self.succeeded_in_time(), |sale| sale.counts.succeeded_in_time)
+    }
+
+    /// The counts behind `failed_share`: the operations that failed, and all that ended.
+    pub fn failed_of_ended(&self) -> (u64, u64) {
+        self.sale.map_or((self.all_failed(), self.achieved), |sale| (sale.counts.outcomes.failed(), sale.counts.outcomes.ended()))
+    }
+
+    /// For how long the load went on with nothing left to sell.
+    pub fn seconds_after_sale(&self) -> f64 {
+        self.seconds - self.rate_seconds()
+    }
+
+    /// How many operations succeeded within the measurement window.
     pub fn succeeded_in_time(&self) -> u64 {
         self.succeeded().saturating_sub(self.succeeded_late)
     }
@@ -253,17 +279,21 @@ impl LoadResult {
 
     /// The quotient that a share or the attempts per success are. Other metrics are not stored here.
     pub(crate) fn quotient(&self, metric: Metric) -> Measured {
-        let (part, all, if_none) = match metric {
-            Metric::AttemptsPerSuccess => {
+        let (part, all, if_none) = match (metric, self.sale) {
+            (Metric::AttemptsPerSuccess, _) => {
                 let figure =
                     |attempts: AttemptsResult| Some(Figure::exact(attempts.per_success()?, metric.unit()).based_on(attempts.all()));
                 return self.attempts.and_then(figure).ok_or(NotMeasured::NoSwap);
             }
-            Metric::ShedShare => (Some(self.shed), self.offered, NotMeasured::NothingDue),
-            Metric::FailedShare => (self.failed_operations, self.achieved, NotMeasured::NothingEnded),
-            Metric::UnknownShare if self.orders() == 0 => (self.unknown_operations, self.achieved, NotMeasured::NothingEnded),
-            Metric::UnknownShare => (Some(self.unknown), self.orders(), NotMeasured::NoOrder),
-            Metric::ConflictShare => (Some(self.conflict), self.orders(), NotMeasured::NoOrder),
+            (Metric::ShedShare, Some(sale)) => (Some(sale.counts.outcomes.shed), sale.counts.outcomes.due(), NotMeasured::SoldOut),
+            (Metric::FailedShare, Some(sale)) => (Some(sale.counts.outcomes.failed()), sale.counts.outcomes.ended(), NotMeasured::SoldOut),
+            (Metric::UnknownShare, Some(sale)) => (Some(sale.unknown), sale.unrefused_orders(), NotMeasured::SoldOut),
+            (Metric::ConflictShare, Some(sale)) => (Some(sale.orders.gave_up), sale.unrefused_orders(), NotMeasured::SoldOut),
+            (Metric::ShedShare, None) => (Some(self.shed), self.offered, NotMeasured::NothingDue),
+            (Metric::FailedShare, None) => (self.failed_operations, self.achieved, NotMeasured::NothingEnded),
+            (Metric::UnknownShare, None) if self.orders() == 0 => (self.unknown_operations, self.achieved, NotMeasured::NothingEnded),
+            (Metric::UnknownShare, None) => (Some(self.unknown), self.orders(), NotMeasured::NoOrder),
+            (Metric::ConflictShare, None) => (Some(self.order_counts().gave_up), self.orders(), NotMeasured::NoOrder),
             _ => return Err(NotMeasured::NotStored),
         };
         let part = part.ok_or(NotMeasured::NotStored)?;

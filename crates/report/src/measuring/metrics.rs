@@ -25,6 +25,12 @@ pub(crate) fn measure(metric: Metric, phase: &Period, statistics: &Statistics, l
     let exact = |value: f64, samples: u64| Ok(Figure::exact(value, metric.unit()).based_on(samples));
     let availability = || outages.in_window(window, timeline);
     match metric {
+        Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. }
+            if window.is_sold_out(window.from) && !operation.is_housekeeping() =>
+        {
+            Err(NotMeasured::SoldOut)
+        }
+        Metric::PurchasesPerSecond if window.is_sold_out(window.from) => Err(NotMeasured::SoldOut),
         Metric::Latency { operation, clock, statistic } => {
             Latencies { statistics, window, operation, clock }.of_cluster(statistic, latency)
         }
@@ -40,9 +46,9 @@ pub(crate) fn measure(metric: Metric, phase: &Period, statistics: &Statistics, l
         Metric::PurchasesPerSecond if load.accepted() > 0 => Err(NotMeasured::OnlyAccepted),
         Metric::PurchasesPerSecond => {
             let (_, sold) = succeeded_in(&statistics.samples, window);
-            exact(per_second(sold, window.seconds()), sold)
+            exact(per_second(sold, window.until_sold_out().seconds()), sold)
         }
-        Metric::OperationsPerSecond => exact(load.operations_per_second, load.succeeded_in_time()),
+        Metric::OperationsPerSecond => exact(load.operations_per_second, load.rated_successes()),
         Metric::KeysPerSecond => exact(statistics.keys_per_second.ok_or(NotMeasured::NoTransaction)?, load.succeeded_in_time()),
         Metric::GrantsPerSecond => exact(grants_per_second(latency, phase).ok_or(NotMeasured::NoGrant)?, load.succeeded_in_time()),
         Metric::Capacity => exact(statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.per_second.unwrap_or(0.0), load.achieved),
@@ -86,6 +92,7 @@ pub(crate) fn lease_lateness(expiry: Option<LeaseExpiry>) -> Measured {
 /// A resource, on the member that needed most of it. A member that could not be measured may have needed more.
 fn of_members(resource: Resource, statistics: &Statistics, window: &Window, operations: u64) -> Measured {
     let resources = statistics.resources.during(window);
+    let exact = |value: f64| Figure::exact(value, Metric::Members(resource).unit()).based_on(operations);
     let figure = match resource {
         Resource::Disk(write, statistic) if statistic != Statistic::Mean => {
             let members = resources
@@ -100,9 +107,17 @@ fn of_members(resource: Resource, statistics: &Statistics, window: &Window, oper
                 ..Figure::milliseconds(bucket.figure_ms()).based_on(writes)
             })
         }
-        _ => {
-            let most = statistics.resources.peak(resource, window).or_else(|| resources.most(resource));
-            most.map(|most| Figure::exact(most, Metric::Members(resource).unit()).based_on(operations))
+        Resource::Memory | Resource::Database => {
+            let at_most = statistics.resources.size_after(resource, window).unwrap_or(0.0);
+            statistics.resources.peak(resource, window).map(|peak| exact(peak).up_to(at_most, Unfinished::Growth))
+        }
+        // These are means, which the time after a sell-out must not lower.
+        Resource::Processor | Resource::Disk(..) => {
+            let in_sale = window.sold_out.and_then(|_| statistics.resources.during(&window.until_sold_out()).most(resource));
+            resources.most(resource).map(|most| match in_sale {
+                Some(in_sale) if in_sale > most => Figure { caveat: Some("until the sell-out"), ..exact(in_sale) },
+                _ => exact(most),
+            })
         }
     };
     let figure = figure.ok_or(match resource {
@@ -127,7 +142,8 @@ impl Latencies<'_> {
         let is_failed_sale = |sample: &Sample| {
             self.operation == Timed::SoldPurchase && sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Error
         };
-        self.statistics.samples.due(self.window.due()).filter(move |sample| sample.is_of(self.operation) || is_failed_sale(sample))
+        let covered = self.statistics.samples.due(self.window.due()).filter(|sample| self.window.covers(sample));
+        covered.filter(move |sample| sample.is_of(self.operation) || is_failed_sale(sample))
     }
 
     fn of_cluster(&self, statistic: Statistic, lines: &[LatencyLine]) -> Measured {
@@ -138,17 +154,26 @@ impl Latencies<'_> {
             return Ok(doubt.into_iter().fold(figure, |figure, (at_most, unfinished)| figure.up_to(at_most, unfinished)));
         }
         let (latencies, is_of_sales) = (Distribution::collect(self.samples(), self.clock), self.operation == Timed::SoldPurchase);
+        if latencies.count() == 0 && latencies.unmeasured.sold_out > 0 && latencies.unmeasured.rejected == 0 {
+            return Err(NotMeasured::SoldOut);
+        }
         if latencies.count() == 0 || is_of_sales && self.statistics.sales.is_empty() {
             return Err(if is_of_sales || self.samples().next().is_none() { NotMeasured::NoLatency } else { NotMeasured::NothingTimed });
         }
+        // A bound must hold both with and without the sold-out responses, because a buyer may also wait long for a refusal.
+        let as_timed = |sample: Sample| Sample { order: None, ..sample };
+        let with_refusals = (latencies.unmeasured.sold_out > 0).then(|| Distribution::collect(self.samples().map(as_timed), self.clock));
+        let slower = with_refusals.as_ref().filter(|all| all.at_least(statistic) > latencies.at_least(statistic));
+        let deciding = slower.unwrap_or(&latencies);
         let precision = Precision::Operations {
             timed: latencies.count(),
-            unmeasured: latencies.unmeasured,
-            at_most: latencies.clone().at_most_with_errors(statistic),
-            is_lower_bound: latencies.is_lower_bound(statistic),
+            unmeasured: deciding.unmeasured,
+            at_most: latencies.clone().at_most_with_errors(statistic).max(deciding.at_most(statistic)),
+            is_lower_bound: deciding.is_lower_bound(statistic),
             timeout: self.timeout(),
+            has_slow_refusals: slower.is_some(),
         };
-        Ok(self.figure(latencies.at_least(statistic), latencies.count(), statistic, precision))
+        Ok(self.figure(deciding.at_least(statistic), latencies.count(), statistic, precision))
     }
 
     fn of_slowest(&self, statistic: Statistic) -> Measured {
@@ -172,6 +197,7 @@ impl Latencies<'_> {
             at_most: members.values().map(at_most).fold(value, f64::max),
             is_lower_bound: timed().any(|(_, latencies)| latencies.is_lower_bound(statistic)),
             timeout: self.timeout(),
+            has_slow_refusals: false,
         };
         Ok(Figure { member: Some(member.name()), ..self.figure(value, latencies.count(), statistic, precision) })
     }

@@ -59,6 +59,7 @@ pub(crate) mod resends;
 pub mod resources;
 pub mod restores;
 pub mod rollback;
+pub mod sale;
 pub(crate) mod sale_points;
 pub(crate) mod sale_states;
 pub mod series;

@@ -159,7 +159,7 @@ impl<'run> OrderBook<'run> {
             }
             Event::OrderClosed(closed) => {
                 let Some(ended) = ended else { return };
-                let result = Some(OrderResult::of(&closed.outcome, ended.failed.is_some()));
+                let result = ended.sample.order;
                 let revision = if let OrderOutcome::Sold { revision } = closed.outcome { Some(revision) } else { None };
                 let (revision, receipt) = (revision.filter(|revision| *revision != NO_REVISION), closed.receipt().map(Cents));
                 let is_unknown = matches!(closed.outcome, OrderOutcome::Unknown | OrderOutcome::Accepted);

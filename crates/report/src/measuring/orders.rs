@@ -7,7 +7,7 @@ use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
 use crate::numbers::nonzero_counts;
 
 /// How an order ended for its buyer. The fields of [`OrderCounts`] explain the variants.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum OrderResult {
     Sold,
     Accepted,
@@ -16,6 +16,7 @@ pub(crate) enum OrderResult {
     Declined,
     ScriptFailed,
     Failed,
+    Unfinished,
 }
 
 impl OrderResult {
@@ -25,7 +26,8 @@ impl OrderResult {
             OrderOutcome::Accepted => Self::Accepted,
             OrderOutcome::SoldOut => Self::SoldOut,
             OrderOutcome::Conflict => Self::GaveUp,
-            OrderOutcome::Rejected { cause: RejectionCause::ScriptFailed, .. } if !has_failed => Self::ScriptFailed,
+            OrderOutcome::Rejected { cause: RejectionCause::ScriptFailed, .. } => Self::ScriptFailed,
+            OrderOutcome::Rejected { cause: RejectionCause::StrategyEnded, .. } if !has_failed => Self::Unfinished,
             OrderOutcome::Rejected { .. } if !has_failed => Self::Declined,
             OrderOutcome::Rejected { .. } | OrderOutcome::Unknown => Self::Failed,
         }
@@ -41,6 +43,7 @@ impl OrderResult {
             Self::Declined => "declined",
             Self::ScriptFailed => "script_failed",
             Self::Failed => "failed",
+            Self::Unfinished => "unfinished",
         }
     }
 }
@@ -59,18 +62,22 @@ pub struct OrderCounts {
     pub gave_up: u64,
     /// The cluster worked, but the shop did not complete the order, for example because the buyer never paid.
     pub declined: u64,
-    /// The purchase script crashed, timed out or broke the protocol.
+    /// The purchase script crashed, timed out or broke the protocol. These orders are failed operations too.
     pub script_failed: u64,
     /// The cluster returned an error or did not respond in time. The order may have been carried out nevertheless.
     pub failed: u64,
-    /// The record ends before the order does.
+    /// The end of the run, or Ctrl-C, cut the order short.
     pub unfinished: u64,
 }
 
 impl OrderCounts {
     /// Counts an order that was closed. It `has_failed` if [`super::failures::Failures`] says so.
     pub fn add(&mut self, outcome: &OrderOutcome, has_failed: bool) {
-        *match OrderResult::of(outcome, has_failed) {
+        self.count(OrderResult::of(outcome, has_failed));
+    }
+
+    pub(crate) fn count(&mut self, result: OrderResult) {
+        *match result {
             OrderResult::Sold => &mut self.sold,
             OrderResult::Accepted => &mut self.accepted,
             OrderResult::SoldOut => &mut self.sold_out,
@@ -78,7 +85,33 @@ impl OrderCounts {
             OrderResult::Declined => &mut self.declined,
             OrderResult::ScriptFailed => &mut self.script_failed,
             OrderResult::Failed => &mut self.failed,
+            OrderResult::Unfinished => &mut self.unfinished,
         } += 1;
+    }
+
+    pub fn total(&self) -> u64 {
+        let parts = [self.sold, self.accepted, self.sold_out, self.gave_up, self.declined, self.all_failed(), self.unfinished];
+        parts.into_iter().fold(0, u64::saturating_add)
+    }
+
+    /// The orders that got no proper response, whoever lost them.
+    pub fn all_failed(&self) -> u64 {
+        self.failed.saturating_add(self.script_failed)
+    }
+
+    /// The orders that are not among `some`.
+    #[must_use]
+    pub fn without(&self, some: &Self) -> Self {
+        Self {
+            sold: self.sold.saturating_sub(some.sold),
+            accepted: self.accepted.saturating_sub(some.accepted),
+            sold_out: self.sold_out.saturating_sub(some.sold_out),
+            gave_up: self.gave_up.saturating_sub(some.gave_up),
+            declined: self.declined.saturating_sub(some.declined),
+            script_failed: self.script_failed.saturating_sub(some.script_failed),
+            failed: self.failed.saturating_sub(some.failed),
+            unfinished: self.unfinished.saturating_sub(some.unfinished),
+        }
     }
 
     /// The counts other than `sold` that are not zero, each with its word: `58 sold out`, `3 failed`.

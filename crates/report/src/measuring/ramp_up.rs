@@ -34,3 +34,11 @@ pub(crate) fn counted_at(sample: &Sample, window: &Window) -> Option<Nanos> {
     let ramp_up = window.ramp_up.filter(|ramp_up| window.contains(sample.due) && sample.response_us <= ramp_up.response_us)?;
     Some(done.saturating_sub(window.until - window.from).max(ramp_up.first_success)).filter(|at| window.contains(*at))
 }
+
+/// Like [`counted_at`], but without what a rate leaves out: sold-out responses, and the load after a sell-out.
+pub(crate) fn rated_at(sample: &Sample, window: &Window) -> Option<Nanos> {
+    if sample.is_refusal() || sample.is_load() && window.is_sold_out(sample.done()) {
+        return None;
+    }
+    counted_at(sample, window)
+}

@@ -24,6 +24,9 @@ use crate::numbers::MIB;
 /// A member whose last sample is older than this at the end of the load has no trend.
 const SAMPLE_AGE_MAX: Nanos = 3 * SECOND;
 
+/// The members are read once more when the load ends. That sample arrives within this time, or not at all.
+const CLOSING_SAMPLE_TIME: Nanos = SECOND;
+
 /// A disk write that takes longer than this is a stall, which must not be lost because it ended just outside a window.
 const STALL_US: u64 = 64_000;
 
@@ -184,6 +187,7 @@ struct StatusSample {
     leads: bool,
     /// The last entry that it had applied.
     applied: u64,
+    database_bytes: u64,
     /// Whether it had raised the NOSPACE alarm.
     no_space: bool,
 }
@@ -263,7 +267,16 @@ impl Samples {
                 let Some(status) = &sample.status else { return };
                 let no_space = has_reached_quota(status);
                 let (leads, applied) = (status.leader_id == status.member_id && !status.lacks_raft(), status.applied_index);
-                self.statuses.push(StatusSample { member: sample.member, at: sample.at, took: sample.took, leads, applied, no_space });
+                let database_bytes = status.database_bytes.unsigned_abs();
+                self.statuses.push(StatusSample {
+                    member: sample.member,
+                    at: sample.at,
+                    took: sample.took,
+                    leads,
+                    applied,
+                    database_bytes,
+                    no_space,
+                });
             }
             _ => {}
         }
@@ -279,16 +292,39 @@ impl Samples {
         self.members.get(&member).map(|samples| samples.range(moments)).into_iter().flatten().filter(|sample| sample.metrics.is_some())
     }
 
+    /// The same window, but including the sample of a member that was taken when the load ended.
+    fn with_closing_sample(&self, member: MemberIndex, window: &Window) -> Window {
+        let closing = self.readable(member, window.until..window.until.saturating_add(CLOSING_SAMPLE_TIME)).next();
+        match closing {
+            Some(sample) if window.ends_load() => Window { until: sample.at + 1, ..window.clone() },
+            _ => window.clone(),
+        }
+    }
+
     /// The most memory or the largest database that any member reported in a window, even if it was read only once. None for another
     /// resource.
     pub(crate) fn peak(&self, resource: Resource, window: &Window) -> Option<f64> {
-        let bytes: fn(&MemberMetrics) -> u64 = match resource {
-            Resource::Memory => |metrics| metrics.resident_bytes,
-            Resource::Database => |metrics| metrics.database_bytes,
-            Resource::Processor | Resource::Disk(..) => return None,
-        };
-        let samples = self.members().flat_map(|member| self.readable(member, window.from..window.until));
-        samples.filter_map(|sample| sample.metrics.as_deref().map(bytes)).max().filter(|bytes| *bytes > 0).map(|bytes| bytes as f64)
+        let peaks = self.members().map(|member| self.peak_of(member, resource, &self.with_closing_sample(member, window)));
+        peaks.max().filter(|bytes| *bytes > 0).map(|bytes| bytes as f64)
+    }
+
+    /// A member's status has the size of its database too, and is read more often than its metrics.
+    fn peak_of(&self, member: MemberIndex, resource: Resource, window: &Window) -> u64 {
+        let by_metrics = self.readable(member, window.from..window.until).filter_map(|sample| size(resource, &sample)).max().unwrap_or(0);
+        if resource != Resource::Database {
+            return by_metrics;
+        }
+        let statuses = self.statuses.range(window.from..window.until).filter(|status| status.member == member);
+        statuses.map(|status| status.database_bytes).fold(by_metrics, u64::max)
+    }
+
+    /// The largest size in the first samples after a window that has no closing sample. A growing size peaks at the very end of a window.
+    pub(crate) fn size_after(&self, resource: Resource, window: &Window) -> Option<f64> {
+        if window.ends_load() {
+            return None;
+        }
+        let next = |member| self.readable(member, window.until..window.until.saturating_add(SAMPLE_AGE_MAX)).next();
+        self.members().filter_map(|member| size(resource, &next(member)?)).max().map(|bytes| bytes as f64)
     }
 
     /// How often ticketcd started a member's process in a window.
@@ -394,6 +430,9 @@ impl Samples {
 
     /// A member's figures; nothing when it could not be read twice in one life, for only then is there a difference.
     fn of_member(&self, member: MemberIndex, window: &Window, applied_per_second: Option<f64>) -> Option<MemberResources> {
+        // The closing sample alone makes no second one, because it may follow the first within milliseconds.
+        self.readable(member, window.from..window.until).nth(1)?;
+        let window = &self.with_closing_sample(member, window);
         let mut usage = Usage::default();
         self.readable(member, window.from..window.until).for_each(|sample| usage.add(sample));
         let Usage { nanos, growth, fsyncs, commits, gauges, last } = usage;
@@ -436,7 +475,7 @@ impl Samples {
             processors,
             apply_wait_ms: backlog.zip(applied_per_second).map(|(backlog, rate)| backlog as f64 / rate * 1e3),
             resident_mib: most_mib(|gauges| gauges.resident_bytes),
-            database_mib: most_mib(|gauges| gauges.database_bytes),
+            database_mib: self.peak_of(member, Resource::Database, window) as f64 / MIB,
             database_in_use_mib: most_mib(|gauges| gauges.database_in_use_bytes),
             quota_mib,
             database_growth,
@@ -455,6 +494,16 @@ impl Samples {
 /// The leaders that a member has seen after its first one. etcd counts the first one too, so a restart would look like an election.
 pub(crate) fn new_leaders(metrics: &MemberMetrics) -> u64 {
     metrics.leader_changes.saturating_sub(1)
+}
+
+/// The memory or the database size in a sample, in bytes. None for another resource.
+fn size(resource: Resource, sample: &MetricsSample) -> Option<u64> {
+    let metrics = sample.metrics.as_deref()?;
+    match resource {
+        Resource::Memory => Some(metrics.resident_bytes),
+        Resource::Database => Some(metrics.database_bytes),
+        Resource::Processor | Resource::Disk(..) => None,
+    }
 }
 
 fn mean_ms(timer: Timer) -> Option<f64> {

@@ -9,10 +9,11 @@ use crate::measuring::distribution::Distribution;
 use crate::measuring::intervals::Intervals;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::operations::{Outcome, OutcomeCounts, Sample};
-use crate::measuring::ramp_up::counted_at;
+use crate::measuring::ramp_up::{counted_at, rated_at};
+use crate::measuring::sale::SaleCounts;
 use crate::measuring::spool::Spool;
 use crate::measuring::statistics::Statistics;
-use crate::measuring::windows::SECOND;
+use crate::measuring::windows::{SECOND, Window};
 
 /// One second of the counted load. If the load lasted more than 65 minutes, each entry covers a longer interval instead.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -38,6 +39,9 @@ pub struct SecondResult {
     pub timed_out: u64,
     /// Orders sold.
     pub sold: u64,
+    /// Its part of the counts in `load.sale`, if the load has those.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sale: Option<SaleCounts>,
     /// Operations that were due but not made, because every buyer was busy.
     pub shed: u64,
     /// Operations in flight at the end of the second.
@@ -54,7 +58,8 @@ pub struct SecondResult {
     /// Ticket types that had sold out by the end of the second.
     #[serde(default)]
     pub types_sold_out: u64,
-    /// Median response time of the operations that were due in this second, milliseconds; none when there were none.
+    /// Median response time of the operations that were due in this second, without sold-out responses, in milliseconds; none when there
+    /// were none.
     pub response_p50_ms: Option<f64>,
     /// 99th percentile of the same.
     pub response_p99_ms: Option<f64>,
@@ -78,13 +83,18 @@ impl SecondResult {
         count as f64 / self.length_seconds.filter(|length| *length > 0.0).unwrap_or(1.0)
     }
 
-    fn add_due(&mut self, due: impl Iterator<Item = Sample>) {
+    fn add_due(&mut self, due: impl Iterator<Item = Sample>, load: &Window) {
         let mut outcomes = OutcomeCounts::default();
         let [mut response, mut service] = [Clock::Response, Clock::Service].map(Distribution::new);
         for sample in due {
             outcomes.add(sample.outcome);
             response.add(&sample);
             service.add(&sample);
+            if let Some(sale) = &mut self.sale
+                && load.covers(&sample)
+            {
+                sale.add_due(&sample);
+            }
         }
         (self.offered, self.shed, self.outcomes) = (outcomes.due(), outcomes.shed, Some(outcomes));
         ([self.response_p50_ms, self.response_p99_ms], self.response_at_least) = response.median_and_tail();
@@ -96,7 +106,8 @@ impl SecondResult {
 pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
     let Some(load) = statistics.timeline.load() else { return Vec::new() };
     let intervals = Intervals::of(&load);
-    let empty = intervals.all().map(|interval| SecondResult { second: interval.second, failed: Some(0), ..SecondResult::default() });
+    let sale = statistics.load().sale.map(|_| SaleCounts::default());
+    let empty = intervals.all().map(|interval| SecondResult { second: interval.second, failed: Some(0), sale, ..SecondResult::default() });
     let mut seconds = empty.collect_vec();
     let place = |at: Nanos| intervals.index(at);
     // Samples from after the load show how it drains, and the last one is taken when everything has come to rest.
@@ -111,6 +122,9 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
         if let Some(second) = counted_at(&sample, &load).and_then(|at| seconds.get_mut(place(at))) {
             second.achieved += 1;
             second.sold += u64::from(sample.sold);
+            if let Some(sale) = &mut second.sale {
+                sale.succeeded_in_time += u64::from(rated_at(&sample, &load).is_some());
+            }
         }
         if let Some(second) = seconds.get_mut(place(sample.done())).filter(|_| load.contains(sample.done())) {
             second.timed_out += u64::from(sample.outcome == Outcome::TimedOut);
@@ -118,9 +132,12 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
         }
     }
     for (second, interval) in seconds.iter_mut().zip(intervals.all()) {
-        second.add_due(statistics.samples.due(interval.moments).filter(Sample::is_load));
+        second.add_due(statistics.samples.due(interval.moments).filter(Sample::is_load), &load);
         second.length_seconds = Some(interval.length as f64 / 1e9);
         let end = interval.end;
+        if let Some(sale) = &mut second.sale {
+            sale.seconds = load.until_sold_out().until.min(end).saturating_sub(end - interval.length) as f64 / 1e9;
+        }
         let in_flight = statistics.in_flight.at(end);
         second.requests_in_flight = in_flight.requests;
         second.orders_in_flight = in_flight.orders;

@@ -11,7 +11,7 @@ use ticketcd_history::Nanos;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, Phase};
 
-use crate::measuring::latency::{per_second, succeeded_in};
+use crate::measuring::latency::{per_second, rated_in, succeeded_in};
 use crate::measuring::statistics::Statistics;
 pub use crate::measuring::steady_state::{SlowStart, SteadyState};
 use crate::measuring::traffic::Origin;
@@ -125,8 +125,10 @@ impl Settling {
     pub(crate) fn slow_start(&self, statistics: &Statistics) -> Option<SlowStart> {
         let (length, load) = (self.slow_start_length()?, statistics.timeline.load()?);
         let rest = Window { from: load.from.saturating_add(length).min(load.until), ..load };
-        let (succeeded, sold) = succeeded_in(&statistics.samples, &rest);
-        let [operations_per_second, purchases_per_second] = [succeeded, sold].map(|count| per_second(count, rest.seconds()));
+        let succeeded = rated_in(&statistics.samples, &rest);
+        let (_, sold) = succeeded_in(&statistics.samples, &rest);
+        let [operations_per_second, purchases_per_second] =
+            [succeeded, sold].map(|count| per_second(count, rest.until_sold_out().seconds()));
         Some(SlowStart { seconds: length as f64 / 1e9, operations_per_second, purchases_per_second })
     }
 

@@ -12,6 +12,7 @@ use ticketcd_history::impact::Impact;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::releases::MemberReleases;
 use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_judge::core::verdict::TicketSales;
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
 use crate::measuring::attempts::Attempts;
@@ -33,6 +34,7 @@ use crate::measuring::ranked::Ranked;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resends::Resends;
 use crate::measuring::resources::Samples;
+use crate::measuring::sale::{self, SaleResult};
 use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Traffic;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
@@ -195,11 +197,11 @@ impl Statistics {
         }
     }
 
-    /// Call this after the last event. `sold_out_at` comes from the checks, and has the time at which each ticket type sold out.
-    pub(crate) fn finish(&mut self, sold_out_at: Vec<Nanos>) {
+    /// Call this after the last event. `tickets` comes from the checks, if the run was a sale.
+    pub(crate) fn finish(&mut self, tickets: Option<&TicketSales>) {
         self.outcomes.script_copies = self.concurrency.script_copies;
         self.in_flight = std::mem::take(&mut self.concurrency).curve();
-        self.sold_out_at = sold_out_at;
+        self.sold_out_at = tickets.map(|tickets| tickets.sold_out_at.clone()).unwrap_or_default();
         let buyers =
             |driver: DriverIndex| self.drivers.get(usize::from(driver.position)).map(|info| info.buyers.clone()).unwrap_or_default();
         let lost =
@@ -217,7 +219,19 @@ impl Statistics {
             self.note_ramp_up(self.timeline.load());
         }
         self.sales = self.sales.sorted().collect();
+        self.timeline.sold_out = self.sold_out(tickets);
         self.totals = Some(self.load());
+    }
+
+    /// From when the load went on with nothing left to sell, if it did.
+    fn sold_out(&self, tickets: Option<&TicketSales>) -> Option<Nanos> {
+        // A search judges each step while it runs, and has its own rule for refusals. Nobody knows when an accepted order was sold.
+        if !self.timeline.steps.is_empty() || self.outcomes.accepted() > 0 {
+            return None;
+        }
+        let load = self.timeline.load()?;
+        let (last_confirmation, ()) = self.sales.iter().next_back()?;
+        sale::sold_out(&self.samples, last_confirmation, tickets).filter(|at| load.contains(*at))
     }
 
     /// Measures how long an open-loop load took to reach its rate in a window. All operations of the window must have ended.
@@ -240,15 +254,17 @@ impl Statistics {
         let is_order = ended.sample.purpose == Purpose::Purchase;
         let is_done = u64::from(matches!(closed.outcome, OrderOutcome::Sold { .. }));
         match (ended.is_counted, is_order) {
-            (true, true) => self.count_order(closed, ended.failed.is_some()),
+            (true, true) => self.count_order(closed, &ended.sample),
             (true, false) => self.outcomes.cancelled += is_done,
             (false, true) => self.outcomes.warm_up.sold += is_done,
             (false, false) => self.outcomes.warm_up.cancelled += is_done,
         }
     }
 
-    fn count_order(&mut self, closed: &OrderClosed, has_failed: bool) {
-        self.outcomes.order_outcomes.get_or_insert_default().add(&closed.outcome, has_failed);
+    fn count_order(&mut self, closed: &OrderClosed, sample: &Sample) {
+        if let Some(result) = sample.order {
+            self.outcomes.order_outcomes.get_or_insert_default().count(result);
+        }
         match &closed.outcome {
             OrderOutcome::Sold { .. } => {
                 *self.orders_sold.entry(closed.order.buyer).or_default() += 1;
@@ -288,7 +304,7 @@ impl Statistics {
         let error = failed.error.as_deref();
         let cause = error.map_or(FailureCause::Timeout, FailureCause::of_text);
         let attempt = failed.attempt.unwrap_or(FailedAttempt { member: None, cause, sent: sample.due, done: sample.done() });
-        self.failed_operations.add(attempt, error.unwrap_or_default());
+        self.failed_operations.add(attempt, error.unwrap_or_default(), sample.order.map(|_| (sample.due, sample.done())));
         if let Some(error) = error {
             self.errors.count_operation(error);
         }
@@ -336,10 +352,15 @@ impl Statistics {
         }
         let window = self.timeline.load();
         let (succeeded, sold) = window.as_ref().map_or((0, 0), |window| succeeded_in(&self.samples, window));
-        let rate = |operations: u64| window.as_ref().map_or(0.0, |window| per_second(operations, window.seconds()));
+        let rate = |operations: u64| window.as_ref().map_or(0.0, |window| per_second(operations, window.until_sold_out().seconds()));
+        let sale = match &window {
+            Some(window) if window.sold_out.is_some() || self.outcomes.sold_out > 0 => Some(SaleResult::of(&self.samples, window)),
+            _ => None,
+        };
         // An older record yields a limited number of timed shed operations, but all of them are counted.
         let shed = self.load.iter().fold(0_u64, |shed, sample| shed.saturating_add(sample.shed)).max(self.counts.shed);
         let counts = OutcomeCounts { shed, ..self.counts };
+        let of_shares = sale.map_or(counts, |sale| sale.counts.outcomes);
         let rejected_by = self.rejected_by.iter().map(|(cause, orders)| RejectedOrders { cause: *cause, orders: *orders });
         LoadResult {
             rejected_by: rejected_by.sorted_by_key(|rejected| Reverse(rejected.orders)).collect(),
@@ -352,9 +373,10 @@ impl Statistics {
             succeeded_late: counts.succeeded.saturating_sub(succeeded),
             sold_late: self.outcomes.sold.saturating_sub(sold),
             purchases_per_second: rate(sold),
-            operations_per_second: rate(succeeded),
+            operations_per_second: rate(sale.map_or(succeeded, |sale| sale.counts.succeeded_in_time)),
+            sale,
             failed_operations: Some(counts.failed()),
-            failed_share: (counts.ended() > 0).then(|| counts.failed() as f64 / counts.ended() as f64),
+            failed_share: (of_shares.ended() > 0).then(|| of_shares.failed() as f64 / of_shares.ended() as f64),
             unknown_operations: Some(self.unknown_operations),
             attempts: self.attempts.result(),
             resent_transactions: self.resends.count,

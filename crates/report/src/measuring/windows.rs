@@ -19,6 +19,7 @@ use ticketcd_judge::explain::{self, Explain};
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
+use crate::measuring::operations::Sample;
 use crate::measuring::recovery::Recovery;
 use crate::measuring::space_alarm::SpaceAlarm;
 use crate::measuring::spans::Spans;
@@ -214,6 +215,8 @@ pub struct Timeline {
     pub(crate) space_alarm: SpaceAlarm,
     /// By the moments at which an open-loop load began with nothing in flight.
     pub(crate) ramp_ups: BTreeMap<Nanos, RampUp>,
+    /// From when there was nothing left to sell, if the load went on beyond that. It is known once all events are observed.
+    pub(crate) sold_out: Option<Nanos>,
     /// When the last event was.
     pub last: Nanos,
 }
@@ -233,6 +236,8 @@ pub struct Window {
     pub owns_its_end: bool,
     /// Set if an open-loop load began here with nothing in flight.
     pub ramp_up: Option<RampUp>,
+    /// From when there was nothing left to sell. This may be before or after the window.
+    pub sold_out: Option<Nanos>,
 }
 
 /// How an open-loop load got going.
@@ -247,6 +252,28 @@ impl Window {
     /// When its operations were due. The whole load has all of them, even those that began while it was being stopped.
     pub(crate) fn due(&self) -> Range<Nanos> {
         if self.is_whole_load { 0..Nanos::MAX } else { self.from..self.until }
+    }
+
+    /// Whether an operation counts in its latencies and shares. The load after a sell-out does not.
+    pub(crate) fn covers(&self, sample: &Sample) -> bool {
+        self.due().contains(&sample.due) && !(sample.is_load() && self.is_sold_out(sample.due))
+    }
+
+    pub(crate) fn is_sold_out(&self, at: Nanos) -> bool {
+        self.sold_out.is_some_and(|sold_out| sold_out <= at)
+    }
+
+    /// The part of it in which there was something to sell, which may be empty. A rate of the load is a count divided by its length.
+    pub(crate) fn until_sold_out(&self) -> Self {
+        match self.sold_out {
+            Some(at) if at < self.until => Self { until: at.max(self.from), is_whole_load: false, owns_its_end: false, ..self.clone() },
+            _ => self.clone(),
+        }
+    }
+
+    /// Whether it lasts until the end of the load, and is not the window of a fault.
+    pub(crate) fn ends_load(&self) -> bool {
+        self.owns_its_end && self.fault.is_none()
     }
 
     pub(crate) fn is_long(&self) -> bool {
@@ -361,7 +388,7 @@ impl Timeline {
     }
 
     fn window(&self, name: Period, from: Nanos, until: Nanos) -> Window {
-        Window { name, from, until, ramp_up: self.ramp_ups.get(&from).copied(), ..Window::default() }
+        Window { name, from, until, ramp_up: self.ramp_ups.get(&from).copied(), sold_out: self.sold_out, ..Window::default() }
     }
 
     /// The steps of the search for the highest rate: `step 1` is the first.

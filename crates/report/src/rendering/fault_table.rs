@@ -56,8 +56,7 @@ pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
         ("#took", has_maintenance, &|fault| Some(milliseconds(fault.step.as_ref().filter(|step| step.seconds > 0.0)?.seconds * 1e3))),
         (in_flight, true, &|fault| fault.in_flight.map(unit.count).map(count)),
         ("#without leader", !is_short, &|fault| fault.without_leader().map(Outage::length)),
-        // The pauses of a load that ticketcd slowed down look like outages.
-        ("#write outage", !result.was_slowed(), &write_outage),
+        ("#write outage", true, &|fault| write_outage(fault, result.was_slowed())),
         ("#recovery", has_slow_recovery, &|fault| Some(fault.recovery?.figure().in_cell())),
         ("#failed operations", true, &|fault| fault.failed_operations.map(count)),
     ];
@@ -95,9 +94,9 @@ pub(crate) fn faults_in_a_line(result: &RunResult) -> Option<String> {
 }
 
 /// An ordinary gap between two writes is not the cost of a fault that did nothing.
-fn write_outage(fault: &FaultResult) -> Option<String> {
+fn write_outage(fault: &FaultResult, was_slowed: bool) -> Option<String> {
     let cost = fault.availability.as_ref().filter(|_| fault.untested.is_none() || fault.failed_operations != Some(0))?;
-    Some(cost.write_outage.map_or_else(|| "none sent".to_owned(), Outage::length))
+    cost.write_outage.map_or_else(|| Some("none sent".to_owned()), |outage| outage.length_in(was_slowed))
 }
 
 /// A row for each kind of fault.
@@ -108,7 +107,7 @@ pub(crate) fn kind_table(result: &RunResult) -> Table {
             Some(kind.kind.in_words()),
             Some(count(kind.injected)),
             kind.leader_outage.map(Outage::length),
-            if result.was_slowed() { None } else { kind.write_outage.map(Outage::length) },
+            kind.write_outage.and_then(|outage| outage.length_in(result.was_slowed())),
             kind.worst_fault.map(|number| number.to_string()),
             kind.recovery.map(|recovery| recovery.figure().in_cell()),
             Some(count(kind.failed_operations)),

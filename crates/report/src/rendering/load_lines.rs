@@ -1,6 +1,7 @@
 //! The sale and the load of a run, line by line, in the words of every output: an overview, and the details.
 
 pub(crate) mod incidents;
+mod sale;
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
@@ -17,7 +18,6 @@ use ticketcd_judge::shop::web::TICKETS_UNCONFIRMED;
 
 use crate::deciding::result::{RunResult, RunVerdict, receipts_cents};
 use crate::deciding::run_facts::RunFacts;
-use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::{most_often, web_shop};
 use crate::measuring::bottleneck::disturbance;
 use crate::measuring::latency::{Clock, Statistic, grants_per_second};
@@ -37,6 +37,9 @@ const CAUSES_MAX: usize = 6;
 
 const ONE_BUYER: &str = "1 buyer, so no two orders overlapped and races between orders were not tested";
 
+/// The label of the load after a sell-out.
+pub(crate) const AFTERWARDS: &str = "Afterwards";
+
 /// A label, and the parts of what stands behind it. Without a label it continues the line before.
 pub(crate) type Line = (&'static str, Vec<String>);
 
@@ -46,19 +49,30 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
     let load = &result.load;
     let mut lines = vec![("Tickets", Vec::from_iter(tickets(result))), ("Revenue", revenue(result))];
     if has_load(load) {
-        lines.extend(outcomes(load));
-        lines.push(("Accepted", Vec::from_iter(web_shop::accepted_orders(result))));
+        let afterwards = sale::afterwards(result, is_short);
         let has_table_of_sale = result.has_faults() && is_timed_by_sales(result) && faults_in_a_line(result).is_none();
-        let is_shown_elsewhere = is_short && (has_table_of_sale || load.failed_operations == Some(load.order_counts().failed));
+        let other_failures = load.all_failed().saturating_sub(load.order_counts().all_failed());
+        let is_shown_elsewhere = is_short && (has_table_of_sale || load.failed_operations.is_some() && other_failures == 0);
+        let mut outcomes = outcomes(load, afterwards.is_some());
+        // The fault table counts these too, so without them it would not add up to any other line.
+        if is_shown_elsewhere && other_failures > 0 {
+            outcomes[0].1.push(format!("{} failed", counted(other_failures, "other operation")));
+        }
+        lines.extend(outcomes);
+        lines.push(("Accepted", Vec::from_iter(web_shop::accepted_orders(result))));
         lines.push(("Failed", Vec::from_iter(failed_share(load).filter(|_| !is_shown_elsewhere).map(|share| share + &most_often(load)))));
         lines.push(("Unknown", Vec::from_iter(result.sources().api.and_then(|_| unknown_orders(load)))));
-        let speed = throughput(load).map(|(_, per_second, basis)| format!("{} ({basis}){}", rate(per_second), after_sell_out(result)));
+        let speed = throughput(load).map(|(_, per_second, basis)| format!("{} ({basis})", rate(per_second)));
         let keys = load.keys_per_second.map(|keys| format!("keys written: {}", rate(keys)));
         let grants = grants_per_second(&result.latency, &Period::Steady).map(|grants| format!("locks granted: {}", rate(grants)));
         lines.push(("Throughput", speed.into_iter().chain(keys).chain(grants).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
-        lines.push(("Staged", Vec::from_iter(staged(result))));
+        lines.push((AFTERWARDS, Vec::from_iter(afterwards)));
+        let has_held = result.faults.iter().any(|fault| fault.held_seconds.is_some());
+        lines.push((if has_held { "Staged" } else { "Resent" }, Vec::from_iter(staged(result))));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
+        lines.push(("Conflicts", Vec::from_iter(sale::conflicts(result))));
+        lines.push(("Pinned", Vec::from_iter(sale::pinned(result))));
         let is_limited = load.has_one_buyer() || load.script_copies.is_some() && result.faults.is_empty();
         lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || is_limited))));
         lines.push(("Connections", Vec::from_iter(placement::connections(result).filter(|_| has_many_connections(result) && !is_short))));
@@ -128,11 +142,18 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     lines
 }
 
-/// Nothing if ticketcd slowed the load down, because the gaps may then be its own.
 fn outage(result: &RunResult) -> Option<String> {
     let whose = if result.sources().api.is_some() { "between the shop and etcd, " } else { "" };
-    let availability = result.availability.as_ref().filter(|_| !result.was_slowed())?;
-    Some(format!("{whose}{}", availability.sentence()))
+    let availability = result.availability.as_ref()?;
+    let slowed = if result.was_slowed() { "; etcd's outages may have been shorter, because ticketcd slowed the load down" } else { "" };
+    let failed_operations = result.load.all_failed();
+    let operations = match availability.whole.failed_requests {
+        requests if requests > 0 && requests != failed_operations => {
+            format!(" (an operation can send several, and {} failed)", counted(failed_operations, "operation"))
+        }
+        _ => String::new(),
+    };
+    Some(format!("{whose}{}{operations}{slowed}", availability.sentence()))
 }
 
 /// The overview, the diagnoses and the details.
@@ -173,7 +194,9 @@ fn tickets(result: &RunResult) -> Option<String> {
         }
         None => {
             let harm = behind_tickets_sold(result).map(|harm| format!(" on record, but {harm}")).unwrap_or_default();
-            format!("{} of {} sold{harm}", count(tickets.sold), count(tickets.stock))
+            let is_unexplained = harm.is_empty() && tickets.sold > tickets.stock && result.verdict != RunVerdict::Violation;
+            let doubt = if is_unexplained { " on record, but the checks could not prove an oversell" } else { "" };
+            format!("{} of {} sold{harm}{doubt}", count(tickets.sold), count(tickets.stock))
         }
     };
     let warm_up = if result.load.warm_up.sold > 0 { " (warm-up included)" } else { "" };
@@ -252,8 +275,8 @@ fn as_sum(total: u64, parts: &[String]) -> String {
     }
 }
 
-/// What became of the orders of a sale, or of the operations of another load.
-fn outcomes(load: &LoadResult) -> Vec<Line> {
+/// What became of the orders of a sale, or of the operations of another load. If it `is_split`, another line has the load after the sale.
+fn outcomes(load: &LoadResult, is_split: bool) -> Vec<Line> {
     let busy = format!("never sent, because every {} was busy", actor(load));
     if load.orders() == 0 {
         let unfinished = load.outcomes.as_ref().map_or(0, |outcomes| outcomes.unfinished);
@@ -267,9 +290,13 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         ]);
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
-    let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();
-    let shed = (load.shed > 0).then(|| format!("{} {busy}", counted_were(load.shed, "more operation")));
-    vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
+    let (orders, shed) = match load.sale {
+        Some(sale) if is_split => (sale.orders, sale.counts.outcomes.shed),
+        _ => (load.order_counts(), load.shed),
+    };
+    let parts = [nonzero_counts(&[(orders.sold, "sold")]), orders.unsold()].concat();
+    let shed = (shed > 0).then(|| format!("{} {busy}", counted_were(shed, "more operation")));
+    vec![("Orders", vec![as_sum(orders.total(), &parts)]), ("Shed", Vec::from_iter(shed))]
 }
 
 /// Who makes the load.
@@ -279,12 +306,35 @@ fn actor(load: &LoadResult) -> &'static str {
 
 /// How many operations failed, and in a sale how many of them were orders.
 fn failed_share(load: &LoadResult) -> Option<String> {
-    let (total, orders) = (failed(load, &[]).into_iter().next()?, load.order_counts().failed);
-    Some(match load.failed_operations.filter(|_| load.orders() > 0 && load.achieved > load.orders()) {
-        Some(all) if all <= orders => format!("{total}, all of them orders"),
-        Some(all) => format!("{total} = {} + {}", counted(orders, "order"), counted(all - orders, "other operation")),
-        None => total,
+    let total = failures_of_all(load)?;
+    let orders = load.sale.map_or(load.order_counts(), |sale| sale.orders);
+    let has_others = load.failed_operations.is_some() && load.orders() > 0 && load.achieved > load.orders();
+    let (all, _) = load.failed_of_ended();
+    Some(match all.saturating_sub(orders.all_failed()) {
+        _ if !has_others => total,
+        0 => format!("{total}, all of them orders"),
+        others => format!("{total} = {} + {}", counted(orders.all_failed(), "order"), counted(others, "other operation")),
     })
+}
+
+/// `37 of 323 operations (11%)`; none if no operation of the sale failed.
+fn failures_of_all(load: &LoadResult) -> Option<String> {
+    let (failed, ended) = load.failed_of_ended();
+    let share = load.failed_share.map(precise_percent).into_iter().chain(left_out_of_shares(load).map(str::to_owned)).join(" ");
+    let share = if share.is_empty() { share } else { format!(" ({share})") };
+    (failed > 0).then(|| format!("{} of {}{share}", count(failed), counted(ended, "operation")))
+}
+
+/// What the shares of a sale don't count, if anything.
+pub(crate) fn left_out_of_shares(load: &LoadResult) -> Option<&'static str> {
+    let (_, ended) = load.failed_of_ended();
+    let refusals = load.sale?.orders.sold_out;
+    match (ended.saturating_add(refusals) < load.achieved, refusals > 0) {
+        (true, true) => Some("until the last sale, without sold-out responses"),
+        (true, false) => Some("until the last sale"),
+        (false, true) => Some("without sold-out responses"),
+        (false, false) => None,
+    }
 }
 
 /// The orders that count as failed, although the shop did not refuse them.
@@ -306,15 +356,9 @@ pub(crate) fn throughput(load: &LoadResult) -> Option<(Metric, f64, String)> {
         ),
         _ => (Metric::PurchasesPerSecond, load.purchases_per_second, "order", "sold", load.sold_in_time(), load.sold_late),
     };
-    let late = if late > 0 { format!(", and {} more later", count(late)) } else { String::new() };
-    (load.accepted() == 0).then(|| (metric, per_second, format!("{} {verb} in {}{late}", counted(in_time, unit), seconds(load.seconds))))
-}
-
-/// A rate of sales says little about speed if the load went on with nothing left to sell.
-fn after_sell_out(result: &RunResult) -> &'static str {
-    let is_sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.sold == tickets.stock);
-    let has_gone_on = result.load.sold_out > 0 && !result.notes.contains(&Note::SoldOut.to_string());
-    if is_sold_out && has_gone_on { ", including the time after the sell-out" } else { "" }
+    let late = if late > 0 { format!(", and {} more after the load had ended", count(late)) } else { String::new() };
+    (load.accepted() == 0)
+        .then(|| (metric, per_second, format!("{} {verb} in {}{late}", counted(in_time, unit), seconds(load.rate_seconds()))))
 }
 
 /// What ticketcd itself did to the sale. Both count in the latency. A user's script decides for itself what it resends.
@@ -324,7 +368,10 @@ fn staged(result: &RunResult) -> Option<String> {
     let held = longest.map(|(fault, held)| format!("purchases were held up to {} for fault {fault}", milliseconds(held * 1e3)));
     let resent = Some(result.load.resent_transactions).filter(|resent| *resent > 0 && result.sources().author == Author::Ticketcd);
     let resent = resent.map(|resent| format!("{} resent", counted_were(resent, "transaction")));
-    held.into_iter().chain(resent).reduce(|held, resent| format!("{held}; {resent}"))
+    match (held, resent) {
+        (Some(held), Some(resent)) => Some(format!("{held}; {resent}")),
+        (held, resent) => held.or(resent.map(|resent| format!("{resent} because no response had come"))),
+    }
 }
 
 /// Nothing if no compare failed.
@@ -360,14 +407,13 @@ fn latency(result: &RunResult, is_short: bool) -> Vec<String> {
     let operation = line.operation.name().replace('_', " ");
     let figures = [format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")];
     // A web shop's error does not mean that it has rejected the order.
-    let of_web_shop = result.sources().api.map(|_| "errors and declined orders are left out".to_owned());
-    let mostly_unsold = (result.load.sold_out > result.load.orders() / 2).then(|| "mostly sold-out responses".to_owned());
-    figures
-        .into_iter()
-        .step_by(if is_short { 2 } else { 1 })
-        .chain(mostly_unsold)
-        .chain(line.unmeasured.left_out().map(|left_out| of_web_shop.unwrap_or(left_out)))
-        .collect()
+    let refusals = if line.unmeasured.sold_out > 0 { "sold-out responses, " } else { "" };
+    let has_errors = line.unmeasured.rejected > 0;
+    let left_out = match result.sources().api {
+        Some(_) if has_errors => Some(format!("{refusals}errors and declined orders are left out")),
+        _ => line.unmeasured.left_out(),
+    };
+    figures.into_iter().step_by(if is_short { 2 } else { 1 }).chain(left_out).collect()
 }
 
 fn warm_up(&WarmUpResult { sold, cancelled }: &WarmUpResult) -> Option<String> {
@@ -398,8 +444,7 @@ pub(crate) fn failed(load: &LoadResult, faults: &[FaultResult]) -> Vec<String> {
     if failed == 0 {
         return Vec::new();
     }
-    let share = load.failed_share.map(|share| format!(" ({})", precise_percent(share))).unwrap_or_default();
-    let mut parts = vec![format!("{} of {}{share}", count(failed), counted(load.achieved, "operation"))];
+    let mut parts = vec![failures_of_all(load).unwrap_or_else(|| format!("{} after the last sale", counted(failed, "operation")))];
     let mut left = failed;
     for group in load.failures.iter().take(CAUSES_MAX) {
         left = left.saturating_sub(group.operations);
@@ -421,12 +466,13 @@ fn offered(load: &LoadResult) -> String {
     if load.shed > 0 {
         text.push_str(&format!(", {} shed because every {} was busy", count(load.shed), actor(load)));
     }
-    text.push_str(&format!(
-        "; {} ended without an error in that time ({})",
-        count(load.succeeded_in_time()),
-        rate(load.operations_per_second)
-    ));
-    text.extend((load.succeeded_late > 0).then(|| format!(", and {} more afterwards", count(load.succeeded_late))));
+    text.push_str(&format!("; {} ended without an error in that time", count(load.succeeded_in_time())));
+    let per_second = rate(load.operations_per_second);
+    text.push_str(&match left_out_of_shares(load) {
+        Some(left_out) => format!(" ({} {left_out}: {per_second})", count(load.rated_successes())),
+        None => format!(" ({per_second})"),
+    });
+    text.extend((load.succeeded_late > 0).then(|| format!(", and {} more after the load had ended", count(load.succeeded_late))));
     text.extend(load.calibrated_per_second.map(|calibrated| format!("; 100% = {}", rate(calibrated))));
     text
 }
@@ -455,7 +501,7 @@ mod tests {
     fn orders_and_failures_add_up_and_a_declined_order_is_no_failure() {
         let orders = LoadResult { sold: 100, sold_out: 58, rejected: 46, unknown: 5, ..LoadResult::default() };
         let load = LoadResult { achieved: 604, failed: 10, failed_operations: Some(55), ..orders };
-        assert_eq!(outcomes(&load)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
+        assert_eq!(outcomes(&load, false)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
         assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other operations");
         assert_eq!(unknown_orders(&load).unwrap(), "5 failed orders got no clear response and may have been carried out");
         let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
@@ -469,7 +515,10 @@ mod tests {
         let held = RunResult { tickets: Some(sales), strategy: StrategyName::Hold, checks, load, ..RunResult::default() };
         assert_eq!(tickets(&held).unwrap(), "83 of 210 sold, net of cancellations; reservations caused temporary sell-outs");
         let benchmark = LoadResult { achieved: 90, failed_operations: Some(2), shed: 10, ..LoadResult::default() };
-        assert_eq!(outcomes(&benchmark)[0].1, ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]);
+        assert_eq!(
+            outcomes(&benchmark, false)[0].1,
+            ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]
+        );
     }
 
     #[test]
@@ -484,14 +533,5 @@ mod tests {
         };
         assert_eq!(line(6).unwrap(), "6 of 10 sold, net of cancellations; sold out at one point");
         assert_eq!(line(10).unwrap(), "10 of 10 sold, net of cancellations; sold out");
-    }
-
-    #[test]
-    fn the_throughput_says_when_it_includes_time_without_stock() {
-        let remark = |sold| {
-            let tickets = Some(TicketsResult { stock: 10, sold, types: 1, types_sold_out: 0, types_sold_out_in_faults: 0 });
-            after_sell_out(&RunResult { tickets, load: LoadResult { sold_out: 5, ..LoadResult::default() }, ..RunResult::default() })
-        };
-        assert_eq!([9, 10].map(remark), ["", ", including the time after the sell-out"]);
     }
 }

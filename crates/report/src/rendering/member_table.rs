@@ -1,5 +1,6 @@
 //! A row for each member, and the remarks about members, for the terminal, Markdown and the page.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::metric::DiskWrite;
 use ticketcd_base::settings::period::Period;
 
@@ -7,9 +8,10 @@ use crate::deciding::result::RunResult;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
 use crate::measuring::member_figures::MemberFigures;
+use crate::measuring::member_outages::OutageState;
 use crate::measuring::member_remarks::RemarkKind;
 use crate::measuring::resources::MemberResources;
-use crate::numbers::{count, counted, size};
+use crate::numbers::{count, counted, list, size};
 use crate::rendering::operation_table::{explain_marks, operation_title};
 use crate::table::Table;
 
@@ -46,7 +48,11 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let seen = result.resources.members.iter().map(|member| member.leader_changes).max();
     let unseen = result.leader_changes.filter(|all| seen.is_some_and(|seen| *all > seen));
     let unseen = unseen.map(|all| format!("The cluster had {}.", counted(all, "leader change")));
-    explain_marks(&figures).into_iter().chain(buckets).chain(left_out(result)).chain(unseen).collect()
+    // The remarks about disks leave these members out, although they may have the highest figures in the table.
+    let paused = result.member_outages.iter().filter(|outage| outage.state == OutageState::Paused).map(|outage| &outage.member);
+    let paused = list(paused.unique(), "and");
+    let paused = (has_buckets && !paused.is_empty()).then(|| format!("The disk times of {paused} may include a pause of the process."));
+    explain_marks(&figures).into_iter().chain(buckets).chain(paused).chain(left_out(result)).chain(unseen).collect()
 }
 
 fn left_out(result: &RunResult) -> Option<String> {

@@ -6,8 +6,8 @@ use ticketcd_history::annotation::Purpose;
 use crate::deciding::result::RunResult;
 use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, grants_per_second, is_load};
-use crate::measuring::statistics::LoadResult;
 use crate::numbers::{count, rate};
+use crate::rendering::load_lines::left_out_of_shares;
 use crate::table::Table;
 
 /// Where the watch latency comes from, unless the workload `kv` has watchers.
@@ -15,14 +15,14 @@ pub(crate) const OWN_WATCHES: &str = "ticketcd's own watches";
 
 const STATISTICS: [Statistic; 4] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max];
 
-/// A row for each kind of operation in the measurement window. The counts of the load's rows add up to the run's totals.
+/// A row for each kind of operation in the measurement window. The counts of the load's rows add up to those behind its error rate.
 pub(crate) fn operation_table(result: &RunResult) -> Table {
     let mut table = Table::new(&["Operation", "#succeeded", "#failed", "#throughput", "#p50", "#p95", "#p99", "#max"]);
     let (mut completed, mut failed) = (0, 0);
     let (load, others): (Vec<_>, Vec<_>) = measured_lines(result).partition(|line| is_load(line.operation));
     let latencies = |line: &LatencyLine| STATISTICS.map(|statistic| line.figure(statistic).in_cell());
     let row = |line: &LatencyLine| {
-        let (ended, errors) = ended_and_failed(line, &result.load);
+        let (ended, errors) = ended_and_failed(line);
         // A few compactions have no meaningful rate.
         let is_maintenance = matches!(line.operation, Timed::All(Purpose::Housekeeping | Purpose::Defragment));
         let counts =
@@ -32,13 +32,14 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
         [operation_title(line.operation)].into_iter().chain(counts).chain(latencies(line))
     };
     for line in load {
-        let (ended, errors) = ended_and_failed(line, &result.load);
+        let (ended, errors) = ended_and_failed(line);
         (completed, failed) = (completed + ended, failed + errors);
         table.row("", String::new(), row(line));
     }
     // A kind of which every operation was rejected has no latency, and so no line.
-    let other_failed = result.load.failed_operations.unwrap_or(0).saturating_sub(failed);
-    let rest = [result.load.achieved.saturating_sub(completed).saturating_sub(other_failed), other_failed];
+    let (all_failed, all_ended) = result.load.failed_of_ended();
+    let other_failed = all_failed.saturating_sub(failed);
+    let rest = [all_ended.saturating_sub(completed).saturating_sub(other_failed), other_failed];
     if rest != [0, 0] && !table.is_empty() {
         let blanks = std::iter::repeat_with(String::new);
         table.row("", String::new(), ["other".to_owned()].into_iter().chain(rest.map(count)).chain(blanks));
@@ -46,16 +47,11 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
     table.with(others.into_iter().map(row))
 }
 
-fn ended_and_failed(line: &LatencyLine, load: &LoadResult) -> (u64, u64) {
+fn ended_and_failed(line: &LatencyLine) -> (u64, u64) {
     let unmeasured = &line.unmeasured;
     let ended = (line.count + unmeasured.rejected).saturating_sub(unmeasured.shed + unmeasured.unfinished);
     // What the shop declined has no latency either, but has not failed.
-    let failed = match (line.operation, load.order_outcomes, load.failed_operations) {
-        (Timed::All(Purpose::Purchase), Some(orders), _) => orders.failed,
-        (Timed::All(Purpose::Cancel), Some(orders), Some(all)) => all.saturating_sub(load.failed + orders.failed),
-        _ => unmeasured.rejected + unmeasured.timed_out,
-    };
-    (ended, failed)
+    (ended, unmeasured.rejected.saturating_sub(unmeasured.declined) + unmeasured.timed_out)
 }
 
 /// What the marks in the table mean, for those that it has.
@@ -71,10 +67,28 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let is_of_collectors = result.watchers.is_none() && measured_lines(result).any(|line| line.operation == Timed::Delivery(None));
     let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, for acknowledged writes only."));
     let orders = result.load.order_counts();
-    let unsold = (orders.sold_out + orders.declined > 0).then(|| "Sold-out and declined orders count as succeeded.".to_owned());
+    let of_sale = left_out_of_shares(&result.load).map(|left_out| format!("The operations are counted {left_out}."));
+    let unsold = (orders.gave_up + orders.declined > 0).then(|| "Orders that gave up or were declined count as succeeded.".to_owned());
     let acquire = grants_per_second(&result.latency, &Period::Steady)
         .map(|_| "acquire is the first part of lock: the wait for the grant.".to_owned());
-    explain_marks(&figures).into_iter().chain(unsold).chain(uncounted).chain(acquire).chain(collectors).collect()
+    explain_marks(&figures).into_iter().chain(of_sale).chain(unsold).chain(uncounted).chain(acquire).chain(collectors).collect()
+}
+
+/// What a table of latencies leaves out, and why the rows for sales and for a member's watch can exceed the figures that they seem to be a part of.
+pub(crate) fn explain_subsets(result: &RunResult) -> Vec<String> {
+    let steady = || result.latency.iter().filter(|line| line.phase.is_steady());
+    let mut lines = Vec::from_iter(left_out_of_shares(&result.load).map(|left_out| format!("The operations are timed {left_out}.")));
+    if steady().any(|line| line.operation == Timed::SoldPurchase && line.count > result.load.sold) {
+        lines.push("sold purchase includes the orders that were cut short, because they might have been sold.".to_owned());
+    }
+    let longest = |of_member: bool| {
+        let deliveries = steady().filter(|line| matches!(line.operation, Timed::Delivery(member) if member.is_some() == of_member));
+        deliveries.map(|line| line.max_ms).fold(0.0, f64::max)
+    };
+    if longest(true) > longest(false) {
+        lines.push("The events with which a member caught up after a fault count in full only in its own row.".to_owned());
+    }
+    lines
 }
 
 /// A line for each mark that any of these figures has.

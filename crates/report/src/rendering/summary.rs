@@ -130,7 +130,10 @@ pub fn story(result: &RunResult, screen: Screen) -> String {
     summary.causes(&conclusion);
     summary.blocks.push(Block::Gap);
     summary.figures(
-        load_lines::overview(result, false).into_iter().filter(|(label, _)| ["Tickets", "Orders", "Throughput"].contains(label)).collect(),
+        load_lines::overview(result, false)
+            .into_iter()
+            .filter(|(label, _)| ["Tickets", "Orders", "Throughput", load_lines::AFTERWARDS].contains(label))
+            .collect(),
     );
     summary.blocks.extend(load_lines::disturbed(result).map(|sentence| Block::Labelled(load_lines::DISTURBED, sentence)));
     summary.blocks.extend(stale_reads(&result.checks).map(|sentence| Block::Labelled("Reads", sentence)));
@@ -535,8 +538,9 @@ impl<'run> Summary<'run> {
             Table::new(&["", "", "#count", "#p50", "#p95", "#p99", "#p99.9", "#max", if is_sale { "#sold/s" } else { "#per s" }]);
         // The steps of an upgrade and of a search have a table of their own.
         let few = result.faults.len() <= FAULTS_MAX && result.upgrade.is_empty() && result.capacity.is_none();
-        // Where every order was sold, the latency of the sold ones is that of all.
-        let says_more = |line: &LatencyLine| line.operation != Timed::SoldPurchase || result.load.sold < result.load.orders();
+        // Where every timed order was sold, the latency of the sold ones is that of all.
+        let says_more =
+            |line: &LatencyLine| line.operation != Timed::SoldPurchase || result.load.sold + result.load.sold_out < result.load.orders();
         let shown = |line: &&LatencyLine| (line.phase.is_steady() && says_more(line)) || (few && line.operation == main);
         let mut shown_figures = Vec::new();
         // The window before a fault can be the window after the previous one.
@@ -555,7 +559,7 @@ impl<'run> Summary<'run> {
             shown_figures.extend(figures);
         }
         self.table(table);
-        for line in operation_table::explain_marks(&shown_figures) {
+        for line in operation_table::explain_marks(&shown_figures).into_iter().chain(operation_table::explain_subsets(result)) {
             self.line("    ", &line);
         }
     }

@@ -14,6 +14,9 @@ use crate::measuring::resources::ResourcesResult;
 use crate::measuring::statistics::{LoadResult, Statistics};
 use crate::measuring::windows::FaultResult;
 
+/// A load has no bottleneck if more than this share of it came after the sell-out.
+const AFTER_SALE_SHARE_MAX: f64 = 0.25;
+
 /// The figures that a diagnosis is made from.
 pub(super) struct Symptoms<'run> {
     pub(super) run: &'run Run<'run>,
@@ -46,8 +49,14 @@ impl Symptoms<'_> {
         };
         // The bottleneck of a user's program is usually the program itself, which is not measured.
         let is_own_load = self.run.info.sources().has_planned_requests;
+        // After a sell-out, the resources show what the refusals cost, and not what limited the sale.
+        let is_mostly_sale = self.load.seconds_after_sale() <= AFTER_SALE_SHARE_MAX * self.load.seconds;
         Diagnosis {
-            limited_by: if is_own_load { bottleneck::decide(&resources, &self.pressure()) } else { LimitResult::default() },
+            limited_by: if is_own_load && is_mostly_sale {
+                bottleneck::decide(&resources, &self.pressure())
+            } else {
+                LimitResult::default()
+            },
             member_remarks: members.remarks(),
             drift: drift::measure(self.statistics, operation),
             script_start_up_seconds: if is_own_load { self.script_start_up_seconds() } else { None },

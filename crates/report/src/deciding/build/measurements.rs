@@ -170,7 +170,7 @@ fn complete(
     lease_expiry: Option<LeaseExpiry>,
     emergency_stop: Option<EmergencyStop>,
 ) -> Completed {
-    statistics.finish(sales.map(|sales| sales.sold_out_at.clone()).unwrap_or_default());
+    statistics.finish(sales);
     statistics.lease_expiry = lease_expiry;
     statistics.breach = emergency_stop.and_then(EmergencyStop::into_breach);
 

@@ -108,8 +108,13 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
     }
     let mut parts: Vec<(Metric, Part)> = vec![
         (Metric::PurchasesPerSecond, |second, length| Interval::quotient(second.sold as f64, length)),
-        (Metric::OperationsPerSecond, |second, length| Interval::quotient(second.achieved as f64, length)),
-        (Metric::ShedShare, |second, _| Interval::quotient(second.shed as f64, second.offered as f64)),
+        (Metric::OperationsPerSecond, |second, length| {
+            Interval::quotient(second.sale.map_or(second.achieved, |sale| sale.succeeded_in_time) as f64, length)
+        }),
+        (Metric::ShedShare, |second, _| {
+            let (shed, due) = second.sale.map_or((second.shed, second.offered), |sale| (sale.outcomes.shed, sale.outcomes.due()));
+            Interval::quotient(shed as f64, due as f64)
+        }),
     ];
     parts.retain(|(metric, _)| *metric != Metric::PurchasesPerSecond || runs().all(|run| run.result.load.accepted() == 0));
     // Runs that earlier versions recorded have none until `ticketcd report` writes their files again.
@@ -117,7 +122,8 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
         parts.push((Metric::FailedShare, |second, _| {
             // By when operations were due, so that those that failed after the load ended count, as they do in the run's own share.
             let by_end = second.failed.unwrap_or_default();
-            let (failed, ended) = second.outcomes.map_or((by_end, second.achieved + by_end), |due| (due.failed(), due.ended()));
+            let outcomes = second.sale.map(|sale| sale.outcomes).or(second.outcomes);
+            let (failed, ended) = outcomes.map_or((by_end, second.achieved + by_end), |due| (due.failed(), due.ended()));
             Interval::quotient(failed as f64, ended as f64)
         }));
     }
@@ -200,7 +206,8 @@ fn outage(metric: Metric, availability: &AvailabilityResult) -> Option<Outage> {
 
 fn quotients(run: &Run, part: Part) -> Vec<Interval> {
     let length = |second: &SecondResult| second.length_seconds.unwrap_or((run.result.load.seconds - second.second as f64).clamp(0.0, 1.0));
-    run.result.series.iter().map(|second| part(second, length(second))).collect()
+    let with_stock = run.result.series.iter().filter(|second| second.sale.is_none_or(|sale| sale.seconds > 0.0));
+    with_stock.map(|second| part(second, second.sale.map_or_else(|| length(second), |sale| sale.seconds))).collect()
 }
 
 /// The same in at most [`INTERVALS_MAX`] intervals, each of several that follow one another.

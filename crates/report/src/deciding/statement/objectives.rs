@@ -11,7 +11,7 @@ use ticketcd_history::run_info::PodInfo;
 
 use crate::deciding::objective_result::ObjectiveOutcome;
 use crate::measuring::disk_latency::BucketBounds;
-use crate::measuring::drivers::Interruption;
+use crate::measuring::drivers::{Interruption, ONLY_PROCESS};
 use crate::measuring::figure::{Figure, Measured, NotMeasured, Precision, Timeout, Unfinished};
 use crate::numbers::{MIB, count, counted, list, milliseconds, seconds, with_unit};
 
@@ -44,7 +44,11 @@ pub(crate) fn name(metric: &str, phase: &Period) -> String {
 /// `driver d1 on node3 was frozen for 5.0 s`.
 pub(crate) fn interrupted(interruption: &Interruption, node: Option<&String>) -> String {
     let Interruption { process, start_seconds, seconds: length, is_lost } = interruption;
-    let who = if process == PodInfo::COORDINATOR { "the coordinator".to_owned() } else { format!("driver {process}") };
+    let who = match process.as_str() {
+        PodInfo::COORDINATOR => "the coordinator".to_owned(),
+        ONLY_PROCESS => "ticketcd itself".to_owned(),
+        driver => format!("driver {driver}"),
+    };
     let place = node.map(|node| format!(" on {node}")).unwrap_or_default();
     match is_lost {
         true => format!("{who}{place} was lost after its report at {}", seconds(*start_seconds)),
@@ -75,8 +79,10 @@ impl fmt::Display for Judged<'_> {
         };
         let value = figure.bucket().map_or_else(exact, BucketBounds::in_words);
         let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
-        let remarks =
-            self.doubt(figure).into_iter().chain(figure.unmeasured().left_out()).chain(figure.caveat.map(str::to_owned)).join("; ");
+        let has_slow_refusals = matches!(figure.precision, Precision::Operations { has_slow_refusals: true, .. });
+        let refusals = has_slow_refusals.then(|| "sold-out responses are included, because they were slower".to_owned());
+        let remarks = [self.doubt(figure), refusals, figure.unmeasured().left_out(), figure.caveat.map(str::to_owned)];
+        let remarks = remarks.into_iter().flatten().join("; ");
         let remarks = if remarks.is_empty() { remarks } else { format!(" ({remarks})") };
         let void = match self.void {
             Some(Void::Slowed) => ", but ticketcd slowed the load down to protect the cluster's other clients",
@@ -112,6 +118,7 @@ impl fmt::Display for NotMeasured {
             Self::NoLoad => "the load did not begin",
             Self::NoLatency => "no such operation completed in that phase",
             Self::NothingTimed => "every such operation in that phase failed, was declined or was shed",
+            Self::SoldOut => "the shop was sold out in that phase",
             Self::NoDuration => "the load has no duration",
             Self::NoSearch => "the load completed no step of a search for it (load.arrivals.search)",
             Self::NoRequest => "the load sent no write and no linearizable read in that phase",
@@ -144,8 +151,13 @@ fn explain_unknown(precision: &Precision) -> Option<String> {
             ("etcd's histogram is no more precise than that".to_owned(), format!("use {bounds} as the bound"))
         }
         Precision::AtLeast(unfinished) | Precision::UpTo(_, unfinished) => return explain_unfinished(unfinished),
-        Precision::Operations { unmeasured, .. } if unmeasured.lower_bounds().is_none() => {
-            return Some("some operations took longer than the bound and then failed".to_owned());
+        Precision::Operations { unmeasured, has_slow_refusals, .. } if unmeasured.lower_bounds().is_none() => {
+            let ending = match (unmeasured.sold_out > 0 || *has_slow_refusals, unmeasured.rejected > 0) {
+                (false, _) => "failed",
+                (true, false) => "found their tickets sold out; purchase.sold leaves those out",
+                (true, true) => "failed, or found their tickets sold out",
+            };
+            return Some(format!("some operations took longer than the bound and then {ending}"));
         }
         Precision::Operations { unmeasured, timeout, .. } => {
             let timeout = match timeout {
@@ -170,6 +182,7 @@ fn explain_unfinished(unfinished: &Unfinished) -> Option<String> {
     let (why, remedy) = match unfinished {
         Unfinished::NotStored => return None,
         Unfinished::Recovery => return Some("the members were not seen to recover from a fault".to_owned()),
+        Unfinished::Growth => return Some("the size passed the bound between two samples, around the end of that phase".to_owned()),
         Unfinished::KeepAlive => return Some("a keep-alive failed, so it is not known when its lease was due".to_owned()),
         Unfinished::Collectors => return Some("some writes timed out, or never reached a member's watch".to_owned()),
         Unfinished::Outage => ("the load ended before an outage did, so the rest of it was not measured", "raise load.duration"),

@@ -17,6 +17,7 @@ use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use self::attribution::Attribution;
 use self::shedding::ShedOperations;
 use crate::measuring::failures::{FailedOperation, Failures};
+use crate::measuring::orders::OrderResult;
 use crate::measuring::spool::{Record, Spool};
 use crate::measuring::traffic::Origin;
 use crate::numbers::nonzero_counts;
@@ -39,7 +40,7 @@ pub enum Outcome {
     TimedOut,
     /// It was never started, because every client was busy.
     Shed,
-    /// The record ends before the operation does.
+    /// The record ends before the operation does, or Ctrl-C cut it short.
     Unfinished,
 }
 
@@ -81,7 +82,7 @@ pub struct OutcomeCounts {
     pub timed_out: u64,
     /// They were never started, because every client was busy.
     pub shed: u64,
-    /// They were still in flight when the record ended.
+    /// They were still in flight when the record ended, or Ctrl-C cut them short.
     pub unfinished: u64,
     /// Their clients stopped waiting for a lock or an election on purpose, as the workload `coordination` does without a `hold` time.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -144,6 +145,10 @@ pub struct Sample {
     pub outcome: Outcome,
     /// The member that it failed at, or else the member that took longest to respond to it. None if no request of it is known.
     pub member: Option<MemberIndex>,
+    /// How it ended for its buyer, if it is an order or a cancellation that was placed.
+    pub(crate) order: Option<OrderResult>,
+    /// Whether it is an order that may or may not have been carried out.
+    pub(crate) is_unknown_order: bool,
 }
 
 impl Sample {
@@ -151,7 +156,17 @@ impl Sample {
     pub fn new(purpose: Purpose, due: Nanos, sent: Nanos, done: Nanos, sold: bool) -> Self {
         let microseconds = |from: Nanos| done.saturating_sub(from) / 1000;
         let (service_us, response_us) = (microseconds(sent), microseconds(due.min(sent)));
-        Self { due, service_us, response_us, purpose, sold, outcome: Outcome::Succeeded, member: None }
+        Self {
+            due,
+            service_us,
+            response_us,
+            purpose,
+            sold,
+            outcome: Outcome::Succeeded,
+            member: None,
+            order: None,
+            is_unknown_order: false,
+        }
     }
 
     #[must_use]
@@ -172,6 +187,11 @@ impl Sample {
     /// Whether it is part of the load. Compactions and defragmentations are timed like the load, but are in none of its counts or rates.
     pub fn is_load(&self) -> bool {
         Origin::of(self.purpose).is_operation()
+    }
+
+    /// Whether it is an order that was answered "sold out".
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.order == Some(OrderResult::SoldOut)
     }
 
     pub fn is_of(&self, operation: Timed) -> bool {
@@ -240,6 +260,7 @@ pub struct Operations {
     failures: Failures,
     attribution: Attribution,
     shed: ShedOperations,
+    is_interrupted: bool,
     /// The drivers that were lost.
     pub(crate) lost: Vec<LostDriver>,
 }
@@ -268,6 +289,7 @@ impl Operations {
                 let sample = Sample::new(query.purpose, query.due, query.sent, query.done, false).with_outcome(outcome);
                 return Some(self.end(sample.at_member(member), failed));
             }
+            Event::Interrupted(_) => self.is_interrupted = true,
             Event::Load(sample) => self.shed.observe(sample, self.measured?),
             _ => {}
         }
@@ -291,7 +313,8 @@ impl Operations {
             |is_own: &dyn Fn(&LostDriver) -> bool| self.lost.iter().find(|lost| is_own(lost)).map_or(now, |lost| lost.last_report);
         let orders = self.open.iter().map(|(order, &(purpose, due, sent))| {
             let until = known_until(&|lost| lost.buyers.contains(&order.buyer));
-            Sample::new(purpose, due, sent, until, false).at_member(of_orders.get(order).copied())
+            let sample = Sample::new(purpose, due, sent, until, false).at_member(of_orders.get(order).copied());
+            Sample { order: Some(OrderResult::Unfinished), is_unknown_order: true, ..sample }
         });
         // Other operations are recorded only when they end, so a request without a response is all that shows them.
         let others = self.failures.outstanding_queries().map(|(worker, purpose, sent)| {
@@ -325,15 +348,27 @@ impl Operations {
         let outcome = match closed.outcome {
             OrderOutcome::Rejected { cause: RejectionCause::StrategyEnded, .. } => Outcome::Unfinished,
             OrderOutcome::Rejected { .. } => Outcome::Declined,
+            // After Ctrl-C, buyers make no further attempt.
+            OrderOutcome::Conflict if self.is_interrupted => Outcome::Unfinished,
             // Without a transaction there was no conflict to lose: the wait for the lock ran out.
             OrderOutcome::Conflict if closed.attempts == 0 => Outcome::GaveUp,
             _ => Outcome::Succeeded,
         };
-        Some(self.end(Sample::new(purpose, due, sent, closed.done, is_sold).with_outcome(outcome).at_member(member), failed))
+        let sample = Sample {
+            order: Some(OrderResult::of(&closed.outcome, failed.is_some())),
+            is_unknown_order: closed.outcome == OrderOutcome::Unknown,
+            ..Sample::new(purpose, due, sent, closed.done, is_sold).with_outcome(outcome).at_member(member)
+        };
+        Some(self.end(sample, failed))
     }
 
     fn end(&mut self, sample: Sample, failed: Option<FailedOperation>) -> EndedOperation {
         self.shed.count_started(&sample);
+        // After Ctrl-C, nothing is retried or resent, so a failure then says nothing about the cluster or a fault.
+        if self.is_interrupted && (failed.is_some() || sample.outcome == Outcome::Unfinished) {
+            let sample = Sample { outcome: Outcome::Unfinished, order: sample.order.and(Some(OrderResult::Unfinished)), ..sample };
+            return EndedOperation { sample, is_counted: self.counts(sample.due), failed: None };
+        }
         let outcome = failed.as_ref().map_or(sample.outcome, |failed| if failed.timed_out { Outcome::TimedOut } else { Outcome::Error });
         let member = failed.as_ref().and_then(|failed| failed.attempt).map_or(sample.member, |attempt| attempt.member);
         EndedOperation { sample: sample.with_outcome(outcome).at_member(member), is_counted: self.counts(sample.due), failed }

@@ -4,7 +4,8 @@
 //! success of the other kind ends it too: a shop that is sold out writes nothing, and is not down. No outage can be measured that is shorter
 //! than the time between two requests of the load.
 //!
-//! Once a fault has begun that can stop the quorum, only a request that was sent after that moment ends an outage.
+//! Once a fault has begun that can stop the quorum, only a request that was sent after that moment ends the outage that it causes. A
+//! request that was sent earlier can still end the outage of an earlier fault.
 //!
 //! While every request of ticketcd's own load hangs at a member that was partitioned from the majority, it is the load that waits, not etcd: see
 //! `stranded`. Nor is it an outage if ticketcd itself is not running: see `own_pauses`.
@@ -314,12 +315,21 @@ impl Outages {
         // A purchase script may be slow to start. A program's idle time is handled below.
         let from = self.first_sent.filter(|_| !self.may_idle).map_or(from, |first| from.max(first.min(until)));
         let waited = |gap| if self.may_idle { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
-        let gaps = || service.gaps(from, until, disruptions).map(waited).flat_map(|gap| gap.without(stranded));
+        let is_near = |gap: &Gap| gap.ended >= window.from && gap.began <= window.until;
+        // A sold-out shop has nothing to write, so a write that failed last would never be followed by one that succeeds. From then on,
+        // any success shows that the cluster is up.
+        let idle_from = timeline.sold_out.filter(|at| access == Access::Write && *at < until).map(|at| at.max(from));
+        let all_gaps = || {
+            let idle = idle_from.into_iter().flat_map(|at| self.with_quorum.gaps(at, until, disruptions));
+            service.gaps(from, idle_from.unwrap_or(until), disruptions).chain(idle)
+        };
+        let last_service = if idle_from.is_some() { &self.with_quorum } else { service };
+        let gaps = || all_gaps().filter(is_near).map(waited).flat_map(|gap| gap.without(stranded));
         if until < load.until {
             return Some(longest_outage(gaps(), false, window, context));
         }
         let (earlier, last) = gaps().enumerate().last()?;
-        let (last, is_open) = if last.ended < until { (last, false) } else { self.follow_last_gap(service, last, context) };
+        let (last, is_open) = if last.ended < until { (last, false) } else { self.follow_last_gap(last_service, last, context) };
         Some(longest_outage(gaps().take(earlier).chain([last]), is_open, window, context))
     }
 

@@ -1,32 +1,24 @@
 //! The times in which ticketcd itself was not running, as after Ctrl-Z or while its machine was suspended.
-//!
-//! The machine is sampled every second, and each sample says by how much the sampler has overslept. A pause of a second or more thus ends
-//! with a sample.
 
-use ticketcd_history::Nanos;
+use ticketcd_history::driver::Paused;
 use ticketcd_history::event::Event;
 
 use super::service::Gap;
-use crate::measuring::windows::{SECOND, Timeline};
+use crate::measuring::windows::Timeline;
 
 #[derive(Default)]
 pub(super) struct OwnPauses {
-    /// The time of the last sample, and how many microseconds had been overslept by then.
-    last: Option<(Nanos, u64)>,
-    /// Drivers keep sending requests while the process that samples is paused.
+    /// Drivers keep sending requests while their coordinator is paused.
     has_drivers: bool,
     times: Vec<Gap>,
 }
 
 impl OwnPauses {
     pub(super) fn observe(&mut self, event: &Event) {
-        self.has_drivers |= matches!(event, Event::DriverSample(_));
-        let Event::Host(sample) = event else { return };
-        let Some((before, late_us)) = self.last.replace((sample.at, sample.own_late_us)) else { return };
-        let (interval, late) = (sample.at.saturating_sub(before), sample.own_late_us.saturating_sub(late_us).saturating_mul(1_000));
-        // On a busy machine, many short delays add up too, but they don't delay the sample.
-        if interval >= 2 * SECOND && late >= SECOND {
-            self.times.push(Gap { began: sample.at - late.min(interval), ended: sample.at });
+        match event {
+            Event::DriverSample(_) => self.has_drivers = true,
+            Event::Paused(Paused { from, until, driver: None }) => self.times.push(Gap { began: *from, ended: *until }),
+            _ => {}
         }
     }
 

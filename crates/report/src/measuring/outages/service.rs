@@ -122,11 +122,23 @@ impl Service {
         self.ended.range(from / TICK..=until.max(from) / TICK).map(|(_, requests)| requests).sum()
     }
 
-    /// The gaps between two moments.
+    /// The gaps between two moments. None of them contains a successful request from its sending to its response.
+    ///
+    /// A response that is no proof still shows that the cluster was up at some moment after the request was sent. If that was within the
+    /// gap, the gap ends with the response, and the next one is taken to begin with the request. These two overlap.
     pub(super) fn gaps(&self, from: Nanos, until: Nanos, disruptions: &Disruptions) -> impl Iterator<Item = Gap> {
         let within = self.served.range(from.saturating_add(1)..until);
-        let proofs = within.filter(|success| disruptions.is_proof(success)).map(|success| success.done);
-        [from].into_iter().chain(proofs).chain([until.max(from)]).tuple_windows().map(|(began, ended)| Gap { began, ended })
+        let successes = within.map(|success| {
+            let up_at = if disruptions.is_proof(&success) { success.done } else { success.sent.min(success.done) };
+            (up_at, success.done)
+        });
+        let mut began = from;
+        successes.chain([(Nanos::MAX, until.max(from))]).filter_map(move |(up_at, ended)| {
+            if up_at <= began {
+                return None;
+            }
+            Some(Gap { began: std::mem::replace(&mut began, up_at), ended })
+        })
     }
 
     /// The longest gap that no fault touched.

@@ -1,9 +1,9 @@
 use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::QueryClosed;
 use ticketcd_history::call::CallId;
+use ticketcd_history::driver::Paused;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
 use ticketcd_history::fault::{FaultTarget, Leadership, ProcessOperation, TargetRole};
-use ticketcd_history::metrics::HostSample;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Put, Range, Response, ResponseBody};
 
@@ -476,14 +476,65 @@ fn the_time_without_a_leader_is_an_outage_wherever_the_clients_hang() {
 }
 
 #[test]
+fn a_write_between_two_faults_ends_the_first_outage_although_its_response_follows_the_second_fault() {
+    let mut load = Load::default();
+    load.serve(put, 10, 1_600);
+    load.fault(1_601, 6_000);
+    load.fault(3_000, 6_000);
+    load.call(put(), (2_950, 3_020), ok(), false);
+    load.serve(put, 4_500, 10_000);
+    let statistics = load.statistics();
+    assert_eq!(
+        ["steady", "during fault 1", "during fault 2"].map(|window| figures(&statistics, window).0),
+        [1_550, 1_420, 1_550].map(Some)
+    );
+}
+
+#[test]
+fn a_silent_leader_still_leads_while_a_majority_follows_it() {
+    let without_leader = |silent_members: u8| {
+        let mut load = Load::default();
+        load.report(0, 10_000, Some((1, 2)));
+        for (at, event) in &mut load.events {
+            if let Event::Sample(sample) = event
+                && sample.member.0 < silent_members
+                && (2_000..6_000).contains(at)
+            {
+                sample.status = None;
+            }
+        }
+        load.serve(put, 10, 2_000);
+        load.serve(put, 6_000, 10_000);
+        let statistics = load.statistics();
+        statistics.outages.of_load(&statistics.timeline).unwrap().whole.leader_outage.unwrap().seconds.round()
+    };
+    assert_eq!([1, 2].map(without_leader), [0.0, 4.0]);
+}
+
+#[test]
+fn a_write_that_failed_after_the_last_sale_begins_no_outage() {
+    let mut load = Load::default();
+    load.serve(put, 10, 2_000);
+    load.call(put(), (1_990, 3_000), timeout(), false);
+    load.serve(get, 2_010, 5_000);
+    load.serve(get, 5_500, 10_000);
+    let mut statistics = load.statistics();
+    assert_eq!(figures(&statistics, "steady").0, Some(8_000));
+    statistics.timeline.sold_out = Some(2_001 * MILLISECOND);
+    assert_eq!(figures(&statistics, "steady").0, Some(500));
+}
+
+fn own_pause(from_ms: u64, until_ms: u64) -> Event {
+    Event::Paused(Paused { from: from_ms * MILLISECOND, until: until_ms * MILLISECOND, driver: None })
+}
+
+#[test]
 fn a_pause_of_ticketcd_is_not_an_outage_unless_a_fault_was_in_force() {
     let outage = |late_ms: u64, has_fault: bool| {
         let mut load = Load::default();
         load.serve(put, 10, 2_500);
         load.serve(put, 8_520, 10_000);
-        for (at, late_ms) in [(2_000, 0), (8_500, late_ms)] {
-            load.events.push((at, Event::Host(HostSample { at: at * MILLISECOND, own_late_us: late_ms * 1_000, ..HostSample::default() })));
-        }
+        load.events.push((8_500, own_pause(8_500 - late_ms, 8_500)));
         if has_fault {
             load.fault(2_400, 8_000);
         }
@@ -497,8 +548,6 @@ fn an_outage_counts_on_both_sides_of_a_pause_of_ticketcd() {
     let mut load = Load::default();
     load.serve(put, 10, 1_000);
     load.serve(put, 9_000, 10_000);
-    for (at, late_ms) in [(3_500, 0), (6_000, 1_500)] {
-        load.events.push((at, Event::Host(HostSample { at: at * MILLISECOND, own_late_us: late_ms * 1_000, ..HostSample::default() })));
-    }
+    load.events.push((6_000, own_pause(4_500, 6_000)));
     assert_eq!(figures(&load.statistics(), "steady").0, Some(6_500));
 }

@@ -1,13 +1,13 @@
 //! What to do about missed objectives. A busy machine is named only if it could explain all of them, because its advice is to try again.
 
-use ticketcd_base::settings::metric::{Metric, Resource, Unit};
+use ticketcd_base::settings::metric::{Metric, Resource, Statistic, Unit};
 use ticketcd_base::settings::period::{Period, When};
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
 use crate::measuring::bottleneck::{disturbance, has_saturated_thread};
-use crate::measuring::latency::line_of;
+use crate::measuring::latency::{LatencyLine, line_of};
 
 /// Timers decide how long an outage lasts or how late a lease expires. Waiting for a CPU adds no more than this to them.
 const SCHEDULING_DELAY_MS: f64 = 1_000.0;
@@ -23,10 +23,11 @@ struct Miss<'run> {
 pub(super) fn advice(result: &RunResult) -> String {
     let missed = result.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed);
     let misses: Vec<Miss<'_>> = missed.filter_map(Miss::of).collect();
-    if let Some((fault, leaderless)) = misses.iter().find_map(|miss| miss.election(result)) {
+    let elections: Option<Vec<_>> = misses.iter().map(|miss| miss.election(result)).collect();
+    if let Some((fault, leaderless)) = elections.as_ref().and_then(|elections| elections.first()) {
         return format!(
             "Fault {fault} left the cluster without a leader for {}, which alone exceeds the bound. An election needs a majority of the \
-             members, and begins only after the election timeout (cluster.election_timeout).",
+             members, and begins only after the election timeout, so raise the bound or lower cluster.election_timeout.",
             leaderless.figure().with_unit()
         );
     }
@@ -36,6 +37,10 @@ pub(super) fn advice(result: &RunResult) -> String {
         }
         Some(share) if misses.iter().all(|miss| miss.may_be_due_to_others(share, result)) => {
             "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions."
+        }
+        _ if misses.iter().any(|miss| miss.was_missed_before_faults(result)) => {
+            "The latency exceeded its bound before the first fault already, so look at the load and the strategy first. --verbose shows \
+             the latency around each fault."
         }
         _ if result.faults.is_empty() => "The timeline in the report shows how the figures changed during the run.",
         _ => "The timeline in the report shows when the cluster fell behind, and --verbose shows the latency around each fault.",
@@ -56,7 +61,34 @@ impl<'run> Miss<'run> {
         let is_in_phase = |number: usize| self.phase.fault().is_none() || *self.phase == Period::Fault(When::During, number);
         let leaderless = (1..).zip(&result.faults).filter_map(|(number, fault)| Some((number, fault.without_leader()?)));
         let longest = leaderless.filter(|(number, _)| is_in_phase(*number)).max_by(|one, other| one.1.seconds.total_cmp(&other.1.seconds));
-        longest.filter(|(_, outage)| waits_for_leader && (self.bound..2.0 * self.measured).contains(&(outage.seconds * 1e3)))
+        let (number, outage) = longest?;
+        let is_of_its_size = (self.bound..2.0 * self.measured).contains(&(outage.seconds * 1e3));
+        let may_have_other_cause = [1, number]
+            .into_iter()
+            .filter_map(|number| self.before(number, result))
+            .any(|(line, statistic)| line.figure(statistic).value >= self.bound);
+        (waits_for_leader && is_of_its_size && !may_have_other_cause).then_some((number, outage))
+    }
+
+    /// If it is a latency: its line in the calm before the fault with this number, and its statistic.
+    fn before<'lines>(&self, number: usize, result: &'lines RunResult) -> Option<(&'lines LatencyLine, Statistic)> {
+        let (Metric::Latency { operation, clock, statistic } | Metric::SlowestMember { operation, clock, statistic }) = self.metric else {
+            return None;
+        };
+        Some((line_of(&result.latency, operation, &Period::Fault(When::Before, number), clock)?, statistic))
+    }
+
+    /// Whether it is a latency that certainly exceeded its bound before the first fault. An operation belongs to the phase in which it
+    /// was due, so those that the fault caught in flight are in that line too, and must be allowed for.
+    fn was_missed_before_faults(&self, result: &RunResult) -> bool {
+        let Some((line, statistic)) = self.before(1, result) else { return false };
+        let in_flight = result.faults.first().and_then(|fault| fault.in_flight).unwrap_or_default();
+        let caught_share = in_flight.orders.max(in_flight.requests) as f64 / line.count.max(1) as f64;
+        let tail_share = |statistic: Statistic| statistic.quantile().map(|quantile| 1.0 - quantile);
+        let allowed_share = tail_share(statistic).unwrap_or(if statistic == Statistic::Max { 0.0 } else { 0.5 });
+        let shows_more = |percentile: &Statistic| tail_share(*percentile) > Some(allowed_share + caught_share);
+        self.measured >= self.bound
+            && Statistic::PERCENTILES.into_iter().filter(shows_more).any(|percentile| line.figure(percentile).value >= self.bound)
     }
 
     /// Whether the objective might have been met if other programs had not taken this share of the CPU time.
@@ -87,12 +119,14 @@ impl<'run> Miss<'run> {
 mod tests {
     use ticketcd_base::settings::types::Objective;
     use ticketcd_base::terminal::Screen;
+    use ticketcd_history::annotation::Purpose;
 
     use super::*;
     use crate::deciding::objectives::judge_one;
     use crate::deciding::result::RunVerdict;
     use crate::measuring::availability::AvailabilityResult;
     use crate::measuring::figure::Figure;
+    use crate::measuring::latency::{self, Clock, Timed};
     use crate::measuring::resources::HostResources;
     use crate::measuring::windows::FaultResult;
     use crate::rendering::summary;
@@ -126,6 +160,20 @@ mod tests {
             let advice = advice(&RunResult { objectives: vec![judge_one(&objective, &figure, false, None)], ..disturbed(leaderless) });
             assert!(advice.contains(words), "{metric} was {measured}: {advice}");
         }
+    }
+
+    #[test]
+    fn an_election_is_not_blamed_for_a_latency_that_was_too_high_before_it() {
+        let advice_after = |earlier_ms: u64| {
+            let objective: Objective = toml::from_str("metric = 'purchase.response.p99'\nbelow = '200ms'").unwrap();
+            let mut earlier = crate::measuring::ranked::empty_histogram();
+            earlier.record_n(earlier_ms * 1_000, 500).unwrap();
+            let line = latency::line(Timed::All(Purpose::Purchase), &Period::Fault(When::Before, 1), Clock::Response, &earlier);
+            let objectives = vec![judge_one(&objective, &Ok(Figure::milliseconds(2_000.0)), false, None)];
+            advice(&RunResult { objectives, latency: vec![line], resources: Default::default(), ..disturbed(1.3) })
+        };
+        assert!(advice_after(20).contains("election"), "{}", advice_after(20));
+        assert!(advice_after(600).contains("before the first fault") && !advice_after(600).contains("election"), "{}", advice_after(600));
     }
 
     #[test]

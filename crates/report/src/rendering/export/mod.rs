@@ -30,7 +30,7 @@ struct Row {
 }
 
 /// Every operation that was due in the measurement window, and the housekeeping. A latency is missing where `result.json` leaves it out,
-/// so percentiles of the latency columns agree with that file.
+/// so percentiles of the latency columns agree with that file. Only sold-out responses and the load after a sell-out keep theirs.
 fn rows(report: &Report) -> impl Iterator<Item = Row> {
     let seconds = |at| report.statistics.timeline.seconds(at);
     let milliseconds = |microseconds: u64| microseconds as f64 / 1e3;

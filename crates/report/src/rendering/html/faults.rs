@@ -2,13 +2,14 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::printable;
+use ticketcd_base::settings::metric::Access;
 use ticketcd_history::Nanos;
 
 use super::axis::Axis;
 use super::chart::Band;
 use super::swimlanes::{Span, Swimlane, Track};
 use crate::deciding::result::RunResult;
-use crate::measuring::availability::{AvailabilityResult, Outage};
+use crate::measuring::availability::Outage;
 use crate::measuring::windows::{FaultResult, Timeline};
 use crate::numbers::{count, counted, milliseconds, seconds};
 use crate::rendering::fault_table::{fault_name, in_flight_unit};
@@ -88,9 +89,8 @@ pub(super) fn tables(result: &RunResult) -> (Table, Table) {
 fn row(number: usize, fault: &FaultResult, result: &RunResult) -> [String; 8] {
     let cell = |value: Option<String>| value.unwrap_or_else(|| "–".to_owned());
     let length = |length: f64| milliseconds(length * 1e3);
-    // The pauses of a load that ticketcd slowed down look like outages.
-    let availability = if result.was_slowed() { None } else { fault.availability.as_ref() };
-    let [writes, reads] = availability.unwrap_or(&AvailabilityResult::default()).outage_cells();
+    let outage = |access| cell(fault.availability.as_ref().and_then(|cost| cost.outage(access)?.length_in(result.was_slowed())));
+    let [writes, reads] = Access::ALL.map(outage);
     [
         format!("{number} {}", fault_name(fault)),
         fault.start_seconds.map_or_else(|| "not injected".to_owned(), |start| seconds(result.load.began_seconds + start)),

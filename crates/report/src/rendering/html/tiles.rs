@@ -118,29 +118,38 @@ fn throughput(result: &RunResult) -> Option<Tile> {
 
 fn errors(result: &RunResult) -> Option<Tile> {
     let load = &result.load;
-    let failed = load.failed_operations?;
-    let shed = if load.shed > 0 { format!("; {} more were shed", count(load.shed)) } else { String::new() };
-    let remark = format!("{} of {} failed{}{shed}", count(failed), counted(load.achieved, "operation"), most_often(load));
+    load.failed_operations?;
+    let (failed, ended) = load.failed_of_ended();
+    let shed = load.sale.map_or(load.shed, |sale| sale.counts.outcomes.shed);
+    let more = if shed > 0 { format!("; {} more were shed", count(shed)) } else { String::new() };
+    let left_out = load_lines::left_out_of_shares(load).map(|left_out| format!(" ({left_out})")).unwrap_or_default();
+    let cause = if failed > 0 { most_often(load) } else { String::new() };
+    let later = match load.all_failed().saturating_sub(failed) {
+        0 => String::new(),
+        later => format!("; {} failed afterwards", count(later)),
+    };
+    let remark = format!("{} of {} failed{left_out}{cause}{more}{later}", count(failed), counted(ended, "operation"));
     let tile =
         Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
     // Errors violate no guarantee, but a green verdict must not hide them.
-    Some(Tile { class: if failed + load.shed > 0 { DOUBTFUL.class } else { "" }, ..tile })
+    Some(Tile { class: if load.all_failed() + load.shed > 0 { DOUBTFUL.class } else { "" }, ..tile })
 }
 
 fn latency(result: &RunResult) -> Option<Tile> {
     let line = result.measured_main(Clock::Response)?;
     let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
     let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
-    Some(Tile::new("p99 latency", p99, format!("{}; p50 {p50}", operation_title(line.operation))).showing(metric))
+    let refusals = if line.unmeasured.sold_out > 0 { ", without sold-out responses" } else { "" };
+    Some(Tile::new("p99 latency", p99, format!("{}{refusals}; p50 {p50}", operation_title(line.operation))).showing(metric))
 }
 
 fn write_outage(result: &RunResult) -> Option<Tile> {
     let whole = &result.availability.as_ref()?.whole;
     // Buyers also stop writing while they think or hold a lock, so a gap in a sale needs a sign that the cluster was in trouble.
     let is_calm_sale = result.is_sale() && result.faults.is_empty() && whole.failed_requests == 0 && whole.without_leader().is_none();
-    let outage = whole.write_outage.filter(|_| !is_calm_sale && !result.was_slowed())?;
+    let outage = whole.write_outage.filter(|_| !is_calm_sale)?;
     let remark = format!("began at {}", seconds(result.load.began_seconds + outage.start_seconds));
-    Some(Tile::new("Longest write outage", outage.length(), remark).showing(Metric::Outage(Access::Write)))
+    Some(Tile::new("Longest write outage", outage.length_in(result.was_slowed())?, remark).showing(Metric::Outage(Access::Write)))
 }
 
 fn concurrency(result: &RunResult) -> Option<Tile> {

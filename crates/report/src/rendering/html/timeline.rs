@@ -78,7 +78,10 @@ pub(super) fn rate_line(result: &RunResult, name: &str, class: &'static str, cou
 }
 
 fn throughput(result: &RunResult) -> Chart {
-    let succeeded = Line::new("succeeded", "one", result.series.iter().map(|second| Some(second.per_second(second.achieved))));
+    // Sold-out responses come so fast that they would flatten every other line.
+    let name = if result.load.sale.is_some() { "succeeded in the sale" } else { "succeeded" };
+    let count = |second: &SecondResult| second.sale.map_or(second.achieved, |sale| sale.succeeded_in_time);
+    let succeeded = Line::new(name, "one", result.series.iter().map(|second| Some(second.per_second(count(second)))));
     let lines = [
         Some(succeeded),
         rate_line(result, "orders sold", "four", |second| second.sold),

@@ -57,7 +57,7 @@ fn assert_counts_add_up(result: &RunResult, expected: OutcomeCounts) {
     let RunResult { load, series, latency, .. } = result;
     assert_eq!(load.outcomes, Some(expected));
     assert_eq!((load.offered, load.achieved, load.failed_operations), (expected.due(), expected.ended(), Some(expected.failed())));
-    assert_eq!(load.operations_per_second, load.succeeded_in_time() as f64 / load.seconds);
+    assert_eq!(load.operations_per_second, load.rated_successes() as f64 / load.seconds);
     assert_eq!(load.purchases_per_second, load.sold_in_time() as f64 / load.seconds);
     assert_eq!(load.failures.iter().map(|group| group.operations).sum::<u64>(), expected.failed());
 
@@ -68,7 +68,7 @@ fn assert_counts_add_up(result: &RunResult, expected: OutcomeCounts) {
 
     let kinds = ["put", "purchase"];
     let lines = latency.iter().filter(|line| line.clock == Clock::Response && kinds.contains(&line.operation.name().as_str()));
-    assert_eq!(lines.clone().map(|line| line.count + line.unmeasured.rejected).sum::<u64>(), load.offered);
+    assert_eq!(lines.clone().map(|line| line.count + line.unmeasured.rejected + line.unmeasured.sold_out).sum::<u64>(), load.offered);
     assert!((lines.map(|line| line.per_second).sum::<f64>() - load.operations_per_second).abs() < 1e-9);
 }
 
@@ -89,17 +89,13 @@ fn assert_export_agrees(run: &Run, expected: OutcomeCounts) {
 }
 
 /// `compare` reads the series and `latency.hlog`, a matrix reads the result, and objectives read the samples.
-fn assert_metrics_agree(run: &Run, result: &RunResult) {
+pub(super) fn assert_metrics_agree(run: &Run, result: &RunResult, latency: &str) {
     let side = comparison::read(&[run.directory.path().to_owned()]).unwrap();
     let compared = comparison::compare(&side, &side, true).unwrap();
     let in_matrix = figures(result);
-    for (name, bound) in [
-        ("operations_per_second", "1"),
-        ("purchases_per_second", "1"),
-        ("failed_share", "1%"),
-        ("shed_share", "1%"),
-        ("put.response.p95", "1s"),
-    ] {
+    for (name, bound) in
+        [("operations_per_second", "1"), ("purchases_per_second", "1"), ("failed_share", "1%"), ("shed_share", "1%"), (latency, "1s")]
+    {
         let objective = run.decide(&format!("{name} below {bound}"));
         let change = compared.metrics.iter().find(|change| change.metric == name).unwrap();
         let figures = [objective.measured.unwrap(), change.baseline, in_matrix[name]];
@@ -117,7 +113,7 @@ fn the_counts_add_up_and_all_outputs_agree() {
         assert_export_agrees(&run, expected);
         let stored: RunResult = serde_json::from_slice(&std::fs::read(run.directory.path().join("result.json")).unwrap()).unwrap();
         assert_eq!(stored.load.outcomes, Some(expected));
-        assert_metrics_agree(&run, &stored);
+        assert_metrics_agree(&run, &stored, "put.response.p95");
         let text = summary::render_with(&stored, Verbosity::Verbose, Screen::plain(400));
         assert!(text.contains(&rate(stored.load.purchases_per_second)), "{text}");
         let page = std::fs::read_to_string(run.directory.path().join("report.html")).unwrap();

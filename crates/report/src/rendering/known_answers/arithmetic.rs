@@ -318,11 +318,13 @@ fn the_start_up_of_a_script_is_named_if_it_took_much_of_the_measurement() {
 }
 
 #[test]
-fn a_latency_says_when_it_is_mostly_that_of_refusals() {
+fn a_latency_says_that_it_leaves_out_refusals() {
     let mut history = History::lasting(1_000 * MS);
     history.order(0, MS, OrderOutcome::SoldOut, &[], false);
+    history.order(0, 200 * MS, OrderOutcome::Sold { revision: 2 }, &[], true);
     let lines = crate::rendering::load_lines::overview(&history.into_run().report.result, false);
-    assert!(lines.iter().any(|(label, parts)| *label == "Latency" && parts.concat().contains("mostly sold-out")), "{lines:?}");
+    let (_, parts) = lines.iter().find(|(label, _)| *label == "Latency").unwrap();
+    assert!(parts[0].ends_with("200 ms") && parts.concat().contains("sold-out responses are left out"), "{parts:?}");
 }
 
 #[test]

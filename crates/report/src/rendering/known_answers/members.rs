@@ -88,15 +88,40 @@ fn disk_percentiles_count_the_writes_of_the_window_across_a_restart() {
     history.metrics(0, 2, 7, fsyncs(&[(2, 390), (128, 10)]));
     // Counts that go back without a known restart give no difference.
     history.metrics(0, 2, 8, fsyncs(&[(2, 5), (1_024, 900)]));
-    // The first sample after the window shows no stall, so any later stall began after the window had ended.
+    // The sample at the end of the load adds one more.
     history.metrics(0, 2, 10, fsyncs(&[(2, 6), (1_024, 900)]));
-    history.metrics(0, 2, 11, fsyncs(&[(2, 6), (1_024, 9_000)]));
+    // The first sample after the window shows no stall, so any later stall began after the window had ended.
+    history.metrics(0, 2, 11, fsyncs(&[(2, 7), (1_024, 900)]));
+    history.metrics(0, 2, 12, fsyncs(&[(2, 7), (1_024, 9_000)]));
     let run = history.into_run();
     let fsync = run.report.result.resources.members[0].fsync.clone().unwrap();
     let bucket = |above_ms, at_most_ms| BucketBounds { above_ms, at_most_ms: Some(at_most_ms) };
-    assert_eq!((fsync.count, fsync.p99, fsync.p999), (1_000, bucket(1.0, 2.0), bucket(64.0, 128.0)));
+    assert_eq!((fsync.count, fsync.p99, fsync.p999), (1_001, bucket(1.0, 2.0), bucket(64.0, 128.0)));
     assert_eq!(run.report.result.member_figures[0].series[4].fsync_p99, Some(bucket(64.0, 128.0)));
     assert_eq!(run.decide("members.commit.p99 below 1s").outcome, Unknown, "the samples have no commits");
+}
+
+#[test]
+fn a_peak_includes_the_end_of_the_load_and_every_size_that_was_recorded() {
+    let mut history = History::lasting(10 * SECOND);
+    history.fault(SECOND, 5 * SECOND);
+    for (second, mib) in [(1, 10), (4, 20), (6, 30), (9, 40), (10, 50), (12, 90)] {
+        history.metrics(0, 1, second, MemberMetrics { resident_bytes: mib << 20, database_bytes: mib << 20, ..MemberMetrics::default() });
+    }
+    let status = Some(MemberStatus { database_bytes: 60 << 20, ..MemberStatus::default() });
+    history.events.push(Event::Sample(MemberSample { member: MemberIndex(0), at: 9_500 * MS, status, took: 0 }));
+    let run = history.into_run();
+    let member = &run.report.result.resources.members[0];
+    assert_eq!((member.resident_mib, member.database_mib), (50.0, 60.0));
+    for (objective, outcome) in [
+        ("members.memory_max below 45MiB", Missed),
+        ("members.memory_max below 55MiB", Met),
+        ("members.database_max below 55MiB", Missed),
+        ("members.memory_max below 25MiB during fault 1", Unknown),
+        ("members.memory_max below 35MiB during fault 1", Met),
+    ] {
+        assert_eq!(run.decide(objective).outcome, outcome, "{}", run.decide(objective).sentence);
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod history;
 mod members;
 mod naive;
 mod plan;
+mod sale;
 mod statements;
 mod week;
 mod worse;

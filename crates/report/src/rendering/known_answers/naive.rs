@@ -55,6 +55,12 @@ struct Timing<'history> {
     order: Option<&'history OrderOutcome>,
 }
 
+impl Timing<'_> {
+    fn is_refusal(&self) -> bool {
+        self.order == Some(&OrderOutcome::SoldOut)
+    }
+}
+
 struct Call<'history> {
     invoke: &'history Invoke,
     returned: Option<&'history Return>,
@@ -94,6 +100,8 @@ struct Naive<'history> {
     deliveries: Vec<(MemberIndex, Nanos, &'history WatchEvent)>,
     /// When each fault began and ended, and its recovery time.
     faults: BTreeMap<usize, (Span, Nanos)>,
+    /// Whether the figures are those of a stored result. An objective must also hold with the sold-out responses.
+    is_stored: bool,
 }
 
 fn exactly(value: f64) -> Expected {
@@ -125,7 +133,15 @@ fn of_values(statistic: Statistic, values: impl Iterator<Item = f64>) -> Option<
 
 impl<'history> Naive<'history> {
     fn new(events: &'history [Event], load: Window) -> Self {
-        let mut naive = Self { events, load, calls: Vec::new(), timings: Vec::new(), deliveries: Vec::new(), faults: BTreeMap::new() };
+        let mut naive = Self {
+            events,
+            load,
+            calls: Vec::new(),
+            timings: Vec::new(),
+            deliveries: Vec::new(),
+            faults: BTreeMap::new(),
+            is_stored: false,
+        };
         for event in events {
             match event {
                 Event::Invoke(invoke) => naive.calls.push(Call { invoke, returned: None }),
@@ -210,11 +226,11 @@ impl<'history> Naive<'history> {
     /// This `match` has no wildcard, so a new metric does not compile without its definition.
     fn expected(&self, metric: Metric, window: &Window) -> Expected {
         let has_failed = |timing: &Timing<'_>| matches!(timing.fate, Fate::Error | Fate::TimedOut);
-        let ended = self.count(|timing| !matches!(timing.fate, Fate::Shed | Fate::Unfinished));
-        let orders = self.count(|timing| timing.purpose == Purpose::Purchase);
+        let ended = self.count(|timing| !matches!(timing.fate, Fate::Shed | Fate::Unfinished) && !timing.is_refusal());
+        let orders = self.count(|timing| timing.purpose == Purpose::Purchase && !timing.is_refusal());
         let rate = |worth: &dyn Fn(&Timing<'_>) -> u32| {
             let succeeded = self.timings.iter().filter(|timing| timing.fate == Fate::Succeeded && window.contains(timing.done));
-            exactly(f64::from(succeeded.map(worth).sum::<u32>()) / window.seconds())
+            exactly(f64::from(succeeded.filter(|timing| !timing.is_refusal()).map(worth).sum::<u32>()) / window.seconds())
         };
         match metric {
             Metric::Latency { operation: Timed::Delivery(member), statistic, .. } => self.delivery(member, statistic),
@@ -229,9 +245,11 @@ impl<'history> Naive<'history> {
             }
             Metric::GrantsPerSecond => rate(&|timing| (timing.purpose == Purpose::Acquire).into()),
             Metric::Capacity => self.capacity(),
-            Metric::ShedShare => share(self.count(|timing| timing.fate == Fate::Shed), self.count(|_| true)),
+            Metric::ShedShare => share(self.count(|timing| timing.fate == Fate::Shed), self.count(|timing| !timing.is_refusal())),
             Metric::FailedShare => share(self.count(has_failed), ended),
-            Metric::UnknownShare if orders == 0 => share(self.count(|timing| timing.fate == Fate::TimedOut), ended),
+            Metric::UnknownShare if self.count(|timing| timing.purpose == Purpose::Purchase) == 0 => {
+                share(self.count(|timing| timing.fate == Fate::TimedOut), ended)
+            }
             Metric::UnknownShare => {
                 let is_unknown = |order: Option<&OrderOutcome>| matches!(order, None | Some(OrderOutcome::Unknown));
                 share(self.count(|timing| timing.purpose == Purpose::Purchase && is_unknown(timing.order)), orders)
@@ -280,7 +298,8 @@ impl<'history> Naive<'history> {
             |timing: &&Timing<'_>| window.due().contains(&timing.due) && member.is_none_or(|member| timing.member == Some(member));
         let mut timings = self.timings.iter().filter(is_meant).filter(is_timed).filter(is_here);
         let took = |timing: &Timing<'_>| ms(timing.done - if clock == Clock::Response { timing.due } else { timing.sent });
-        let value = of_values(statistic, timings.clone().map(took))?;
+        let value = of_values(statistic, timings.clone().filter(|timing| !timing.is_refusal()).map(took))?;
+        let value = if self.is_stored { value } else { value.max(of_values(statistic, timings.clone().map(took))?) };
         // Had the operations that were cut short taken longer, they might have been closer to the mean.
         let least = if statistic == Statistic::Stddev && timings.any(|timing| timing.fate != Fate::Succeeded) { 0.0 } else { value };
         Some([least, value]).filter(|_| operation != Timed::SoldPurchase || member.is_some() || self.timings.iter().any(is_sold))
@@ -392,13 +411,18 @@ impl<'history> Naive<'history> {
     }
 
     fn resource(&self, resource: Resource, member: MemberIndex, window: &Window) -> Option<f64> {
-        let readings = self.events.iter().filter_map(|event| match event {
-            Event::Metrics(sample) if sample.member == member && window.contains(sample.at) => {
-                Some((sample.at, sample.metrics.as_deref()?))
-            }
+        let all = self.events.iter().filter_map(|event| match event {
+            Event::Metrics(sample) if sample.member == member => Some((sample.at, sample.metrics.as_deref()?)),
             _ => None,
         });
-        let readings = readings.collect_vec();
+        let mut readings = all.clone().filter(|(at, _)| window.contains(*at)).collect_vec();
+        // The members are read once more when the load ends.
+        if window.until == self.load.until
+            && window.fault.is_none()
+            && (readings.len() > 1 || matches!(resource, Resource::Memory | Resource::Database))
+        {
+            readings.extend(all.clone().find(|(at, _)| (window.until..window.until + SECOND).contains(at)));
+        }
         let peak = |bytes: fn(&MemberMetrics) -> u64| readings.iter().map(|(_, metrics)| bytes(metrics) as f64).reduce(f64::max);
         let (&(from, first), &(until, last)) = (readings.first()?, readings.last()?);
         match resource {
@@ -503,6 +527,7 @@ fn plan_of_everything() -> Plan {
         exit: None,
         silence: None,
         is_search: true,
+        is_sold_out: false,
     };
     plan.settled()
 }
@@ -521,10 +546,13 @@ fn every_metric_of_a_run_directory_equals_its_naive_definition() {
     };
     let report = build(directory.path(), with_keys).unwrap();
     let load = report.statistics.timeline.load().unwrap();
-    let (naive, mut objections) = (Naive::new(&events, load.clone()), BTreeSet::new());
+    let naive = Naive::new(&events, load.clone());
+    let of_stored = Naive { is_stored: true, ..Naive::new(&events, load.clone()) };
+    let mut objections = BTreeSet::new();
     for (metric, name) in Metric::all() {
         // Objectives read the samples, and matrices and comparisons read the stored result.
-        for measured in [measure(metric, &Period::Steady, &report.statistics, &report.result.latency), figure(metric, &report.result)] {
+        let of_samples = measure(metric, &Period::Steady, &report.statistics, &report.result.latency);
+        for (naive, measured) in [(&naive, of_samples), (&of_stored, figure(metric, &report.result))] {
             objections.extend(measured.as_ref().err().map(|reason| format!("{name} was not measured: {reason}")));
             objections.extend(naive.objection(metric, &load, &measured));
         }

@@ -22,6 +22,7 @@ use ticketcd_history::run_info::{FORMAT_VERSION, MemberInfo, RunInfo, TestbedInf
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened};
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey};
 use ticketcd_judge::core::engine::Judge;
+use ticketcd_judge::core::verdict::TicketSales;
 use ticketcd_judge::etcd::leases::Leases;
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
@@ -55,6 +56,8 @@ pub(super) struct Plan {
     /// When the watch on the last member falls silent.
     pub(super) silence: Option<u64>,
     pub(super) is_search: bool,
+    /// Whether the last sale took the last ticket.
+    pub(super) is_sold_out: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -116,32 +119,36 @@ pub(super) fn election() -> impl Strategy<Value = (u64, u64)> {
     (0..500_u64, 250..700_u64)
 }
 
-pub(super) fn plans() -> impl Strategy<Value = Plan> {
+pub(super) fn operations() -> impl Strategy<Value = Operation> {
     use Kind::{AbandonedLock, Conflict, Query, Sale, SoldOut};
     let [put, range, lock] = [Purpose::Put, Purpose::Range, Purpose::Lock].map(Query);
     let kinds = select(vec![put, put, put, range, range, Sale, Sale, Sale, SoldOut, Conflict, lock, AbandonedLock]);
     let ends = prop_oneof![40 => Just(End::Served), 2 => Just(End::Error), 1 => select(vec![End::Timeout, End::Never, End::Shed])];
     let took = prop_oneof![8 => 1..60_u64, 1 => 60..1_500_u64];
-    let operation = (kinds, ends, 900..6_900_u64, 0..90_u64, took, 0..5_u8).prop_map(|(kind, end, due, queued, took, member)| Operation {
+    (kinds, ends, 900..6_900_u64, 0..90_u64, took, 0..5_u8).prop_map(|(kind, end, due, queued, took, member)| Operation {
         kind,
         end,
         due,
         queued,
         took,
         member,
-    });
+    })
+}
+
+pub(super) fn plans() -> impl Strategy<Value = Plan> {
     let outage = prop_oneof![Just(0), 0..1_500_u64];
     let incident = (0..600_u64, option::of((prop_oneof![Just(0), 0..5_u8], 200..1_800_u64)), outage, option::weighted(0.3, election()))
         .prop_map(|(start, fault, outage, election)| Incident { start, fault, outage, election });
     let lease = (2..5_u64, option::of((1_000..2_000_u64, prop::bool::weighted(0.9))), prop_oneof![0..500_u64, 0..4_000_u64])
         .prop_map(|(ttl_seconds, keep_alive, late)| Lease { ttl_seconds, keep_alive, late });
     let cluster = (select(vec![3_u8, 5]), vec(0..6_u8, 1..20), option::weighted(0.3, LOAD), option::weighted(0.1, LOAD));
-    (vec(operation, 10..70), prop::array::uniform3(incident), vec(lease, 0..4), cluster, prop::bool::weighted(0.2)).prop_map(
+    (vec(operations(), 10..70), prop::array::uniform3(incident), vec(lease, 0..4), cluster, prop::bool::weighted(0.2)).prop_map(
         |(mut operations, incidents, leases, (members, usage, exit, silence), has_only_puts)| {
             // A shed operation has no kind, so its figures are known only if there is just one.
             operations.retain(|operation| operation.end != End::Shed || has_only_puts && operation.due >= LOAD.start);
-            operations.iter_mut().filter(|_| has_only_puts).for_each(|operation| operation.kind = Query(Purpose::Put));
-            Plan { members, operations, incidents, faults: Vec::new(), leases, usage, exit, silence, is_search: false }.settled()
+            operations.iter_mut().filter(|_| has_only_puts).for_each(|operation| operation.kind = Kind::Query(Purpose::Put));
+            Plan { members, operations, incidents, faults: Vec::new(), leases, usage, exit, silence, is_search: false, is_sold_out: false }
+                .settled()
         },
     )
 }
@@ -152,7 +159,7 @@ pub(super) fn step_objective() -> Objective {
 }
 
 impl Operation {
-    fn done(&self) -> u64 {
+    pub(super) fn done(&self) -> u64 {
         (self.due + self.queued + self.took).min(DRAINED)
     }
 }
@@ -220,7 +227,7 @@ impl Plan {
             statistics.observe(event);
             judge.observe(event);
         }
-        statistics.finish(Vec::new());
+        statistics.finish(self.is_sold_out.then_some(&TicketSales { stock: 1, sold: 1, ..TicketSales::default() }));
         statistics.lease_expiry = LeaseExpiry::extract(&mut judge.finish(None).findings);
         statistics.capacity = capacity::result(&statistics, &[step_objective()], &[], false);
         let lines = statistics.deliveries.lines(1.0);

@@ -206,11 +206,12 @@ fn statements_agree_and_less_evidence_never_meets_an_objective() {
 }
 
 #[test]
-fn the_pauses_of_a_load_that_ticketcd_slowed_down_are_no_outage() {
+fn the_pauses_of_a_load_that_ticketcd_slowed_down_make_an_outage_an_upper_bound() {
     let mut result = random_run(0, &[Purpose::Put], OPEN_LOOP, None, Loss::Nothing).report.result;
     let shown = |result: &_| {
         let text = summary::render_with(result, Verbosity::Verbose, Screen::plain(400));
-        [text.contains("longest: writes"), figures(result).contains_key("outage.write.max")]
+        assert!(text.contains("longest: writes"), "{text}");
+        [!text.contains("outages may have been shorter"), figures(result).contains_key("outage.write.max")]
     };
     assert_eq!(shown(&result), [true; 2]);
     result.impact = Some(Impact { held_back: HeldBack { for_leases: 1, ..HeldBack::default() }, ..Impact::default() });

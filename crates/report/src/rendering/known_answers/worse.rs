@@ -10,7 +10,7 @@ use ticketcd_base::settings::units::{Bound, Span};
 use ticketcd_history::annotation::Purpose;
 
 use super::naive::{applies, metrics_of_plans};
-use super::plan::{End, Fault, Kind, Plan, election, plans};
+use super::plan::{End, Fault, Kind, Operation, Plan, election, operations, plans};
 use crate::deciding::matrix::criteria::{criteria, rankings};
 use crate::deciding::matrix::variants::variants;
 use crate::deciding::matrix::{MatrixResult, MatrixRow};
@@ -160,15 +160,79 @@ proptest! {
         statistic in select(&Statistic::ALL[..7]),
         clock in select(&[Clock::Response, Clock::Service][..]),
     ) {
-        let [before, after] = [plan.clone(), harm.done_to(&plan)].map(|plan| plan.measured(&plan.history()));
+        let plans = [plan.clone(), harm.done_to(&plan)];
+        // An order that fails instead of being refused joins the orders that a share is taken of. It is `failed_share` that rises then.
+        let refusals = |plan: &Plan| plan.operations.iter().filter(|operation| (operation.kind, operation.end) == (Kind::SoldOut, End::Served)).count();
+        let has_more_orders = |metric: Metric| metric == Metric::UnknownShare && refusals(&plans[1]) < refusals(&plans[0]);
+        let [before, after] = plans.each_ref().map(|plan| plan.measured(&plan.history()));
         // A new fault shortens the calm phases around it, so they are no longer the same phases.
         let (windows, later) = (before.0.timeline.windows(), after.0.timeline.windows());
         let is_same = |window: &&Window| later.iter().any(|other| (&other.name, other.from, other.until) == (&window.name, window.from, window.until));
         for (window, metric) in iproduct!(windows.iter().filter(is_same), metrics_of_plans(statistic, clock)) {
-            if applies(metric, window) && !harm.may_improve(metric, window) {
+            if applies(metric, window) && !harm.may_improve(metric, window) && !has_more_orders(metric) {
                 let [before, after] = [&before, &after].map(|(statistics, lines)| measure(metric, &window.name, statistics, lines));
                 let met = newly_met(metric, &before, &after);
                 prop_assert!(met.is_none(), "in `{}`, {}", window.name, met.unwrap());
+            }
+        }
+    }
+
+    #[test]
+    fn quick_refusals_never_meet_an_objective_that_was_not_met_without_them(
+        plan in plans(),
+        moments in vec(1_000..6_900_u64, 30..100),
+        statistic in select(&Statistic::ALL[..7]),
+        clock in select(&[Clock::Response, Clock::Service][..]),
+    ) {
+        let mut refusing = plan.clone();
+        refusing.operations.extend(moments.into_iter().map(|due| Operation { kind: Kind::SoldOut, end: End::Served, due, queued: 0, took: 1, member: 0 }));
+        // Nothing is refused quickly during an outage.
+        let mut refusing = refusing.settled();
+        let added = refusing.operations.split_off(plan.operations.len());
+        refusing.operations.extend(added.into_iter().filter(|operation| operation.end == End::Served));
+        let has_shed = plan.operations.iter().any(|operation| operation.end == End::Shed);
+        let [before, after] = [plan, refusing].map(|plan| plan.measured(&plan.history()));
+        for (window, metric) in iproduct!(&before.0.timeline.windows(), metrics_of_plans(statistic, clock)) {
+            let may_improve = match metric {
+                // A refusal needs a linearizable read, so it does show that the cluster was up.
+                Metric::Outage(_) | Metric::LeaderOutage => true,
+                // Its term can also date an election more precisely, and so move it into another phase.
+                Metric::LeaderChanges => !window.is_whole_load,
+                // A shed operation has no kind, and is given one by the mix of the others.
+                Metric::Latency { .. } | Metric::SlowestMember { .. } => has_shed,
+                _ => false,
+            };
+            if applies(metric, window) && !may_improve {
+                let [before, after] = [&before, &after].map(|(statistics, lines)| measure(metric, &window.name, statistics, lines));
+                let met = newly_met(metric, &before, &after);
+                prop_assert!(met.is_none(), "in `{}`, {}", window.name, met.unwrap());
+            }
+        }
+    }
+
+    #[test]
+    fn running_on_after_the_sell_out_changes_no_rate_latency_or_share(
+        plan in plans(),
+        later in vec(operations(), 1..100),
+        statistic in select(&Statistic::ALL[..]),
+        clock in select(&[Clock::Response, Clock::Service][..]),
+    ) {
+        const LAST_SALE: u64 = 4_500;
+        let mut plan = Plan { is_sold_out: true, ..plan };
+        plan.operations.retain(|operation| operation.end != End::Shed && (operation.kind != Kind::Sale || operation.done() < LAST_SALE));
+        plan.operations.push(Operation { kind: Kind::Sale, end: End::Served, due: LAST_SALE - 10, queued: 0, took: 10, member: 0 });
+        let mut running_on = plan.clone();
+        let later = later.into_iter().filter(|operation| operation.kind != Kind::Sale && operation.end != End::Shed);
+        running_on.operations.extend(later.map(|operation| Operation { due: LAST_SALE + 1 + operation.due % 2_000, ..operation }));
+        let [before, after] = [plan, running_on].map(|plan| plan.measured(&plan.history()));
+        for (window, metric) in iproduct!(&before.0.timeline.windows(), metrics_of_plans(statistic, clock)) {
+            let is_of_sale = match metric {
+                Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. } => !matches!(operation, Timed::Delivery(_)),
+                _ => matches!(metric.unit(), Unit::PerSecond | Unit::Share),
+            };
+            if applies(metric, window) && is_of_sale {
+                let [before, after] = [&before, &after].map(|(statistics, lines)| measure(metric, &window.name, statistics, lines).ok().map(|figure| figure.range()));
+                prop_assert_eq!(before, after, "{} in `{}`", metric, window.name);
             }
         }
     }

@@ -1,0 +1,182 @@
+//! Sales whose true figures follow from arithmetic, and that sold-out responses, a script or Ctrl-C could distort.
+
+use ticketcd_base::settings::types::Pinning;
+use ticketcd_base::terminal::Screen;
+use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::driver::Paused;
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, Interrupted};
+use ticketcd_history::fault::{FaultAction, Link, LinkChange, ProcessOperation};
+use ticketcd_history::run_info::MemberInfo;
+use ticketcd_history::{MemberIndex, Nanos};
+
+use super::agreement::assert_metrics_agree;
+use super::history::{History, MS, Run, refusal, timeout};
+use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
+use crate::rendering::summary;
+use crate::testing::done_to;
+
+const SOLD: OrderOutcome = OrderOutcome::Sold { revision: 2 };
+
+fn rejected(cause: RejectionCause, reason: &str) -> OrderOutcome {
+    OrderOutcome::Rejected { reason: reason.to_owned(), cause }
+}
+
+/// A load of 10 s that sells 100 orders of a second each. The last one ends at 2 s.
+fn sale() -> History {
+    let mut history = History::lasting(10_000 * MS);
+    (1..=100).for_each(|number| history.order(number * 10 * MS, (1_000 + number * 10) * MS, SOLD, &[], true));
+    history
+}
+
+fn refuse(history: &mut History, moments: impl Iterator<Item = Nanos>, took: Nanos) {
+    moments.for_each(|due| history.order(due, due + took, OrderOutcome::SoldOut, &[], false));
+}
+
+fn add_fault(history: &mut History, from: Nanos, until: Nanos, action: FaultAction) {
+    let injected = FaultStage::Injected { members: vec![MemberIndex(0)], actions: vec![action], leader: None };
+    let healed = FaultStage::Healed { actions: Vec::new(), recovered_after: 0 };
+    history.events.extend([(from, injected), (until, healed)].map(|(at, stage)| Event::Fault(FaultEvent { fault: 0, at, stage })));
+}
+
+#[track_caller]
+fn assert_outcomes(run: &Run, expected: &[(&str, ObjectiveOutcome)]) {
+    for (objective, outcome) in expected {
+        let result = run.decide(objective);
+        assert_eq!(result.outcome, *outcome, "{}", result.sentence);
+    }
+}
+
+#[track_caller]
+fn assert_says(run: &Run, phrases: &[&str]) {
+    let text = summary::render(&run.report.result, Screen::plain(400));
+    for phrase in phrases {
+        assert!(text.contains(phrase), "{phrase:?} is not in:\n{text}");
+    }
+}
+
+#[test]
+fn the_figures_describe_the_time_in_which_there_was_something_to_sell() {
+    let mut history = sale();
+    (0..25).for_each(|_| history.order(500 * MS, 510 * MS, rejected(RejectionCause::Unavailable, "down"), &[refusal()], true));
+    refuse(&mut history, (0..20_000).map(|number| 2_001 * MS + number * MS / 4), MS);
+    history.query(Purpose::Search, 8_000 * MS, 8_001 * MS, &[refusal()]);
+    history.fault(1_000 * MS, 4_000 * MS);
+    let run = history.into_run();
+    assert_outcomes(
+        &run,
+        &[
+            ("purchase.response.p99 below 500ms", Missed),
+            ("purchase.response.p50 below 1100ms", Met),
+            ("purchase.response.p50 below 1s after fault 1", Unknown),
+            ("failed_share below 19%", Missed),
+            ("failed_share below 21%", Met),
+            ("purchases_per_second above 49", Met),
+            ("purchases_per_second above 99 during fault 1", Met),
+            ("operations_per_second above 51", Missed),
+        ],
+    );
+    assert_says(
+        &run,
+        &[
+            "125 = 100 sold + 25 failed",
+            "25 of 125 operations (20% until the last sale)",
+            "50/s (100 orders sold in 2.0 s)",
+            "p50 1.0 s",
+            "8.0 s with nothing to sell: 20,000 more sold-out responses and 1 other failed operation",
+        ],
+    );
+    assert_metrics_agree(&run, &run.report.result, "purchase.response.p95");
+    let page = std::fs::read_to_string(run.directory.path().join("report.html")).unwrap();
+    assert!(page.contains("25 of 125 operations failed (until the last sale)") && page.contains("1 failed afterwards"));
+}
+
+#[test]
+fn a_sale_that_stops_with_tickets_left_is_not_over() {
+    let mut history = sale();
+    refuse(&mut history, (0..1_000).map(|number| (2_001 + number) * MS), MS);
+    (0..100).for_each(|_| history.order(5_000 * MS, 5_500 * MS, OrderOutcome::Unknown, &[timeout()], true));
+    assert_outcomes(&history.into_run(), &[("purchases_per_second above 11", Missed), ("failed_share below 49%", Missed)]);
+}
+
+#[test]
+fn refusals_for_another_event_dilute_no_share() {
+    let mut history = sale();
+    for _ in 0..50 {
+        history.order(500 * MS, 1_000 * MS, OrderOutcome::Unknown, &[timeout()], true);
+        history.order(500 * MS, 1_000 * MS, OrderOutcome::Conflict, &[], true);
+    }
+    refuse(&mut history, (0..10_000).map(|number| number * MS / 10), MS);
+    let run = history.into_run();
+    for metric in ["failed_share", "unknown_share", "conflict_share"] {
+        assert_eq!(run.decide(&format!("{metric} below 1%")).measured, Some(0.25), "{metric}");
+    }
+    assert_says(&run, &["50 of 200 operations (25% without sold-out responses)", "sold-out responses are left out", "50 orders gave up"]);
+    assert_metrics_agree(&run, &run.report.result, "purchase.response.p95");
+}
+
+#[test]
+fn a_slow_refusal_still_counts_against_a_bound() {
+    let mut history = sale();
+    refuse(&mut history, (0..10).map(|number| number * MS), 3_000 * MS);
+    let run = history.into_run();
+    assert_outcomes(&run, &[("purchase.response.p99 below 2s", Missed), ("purchase.sold.response.p99 below 2s", Met)]);
+    assert!(run.decide("purchase.response.p99 below 2s").sentence.contains("sold-out responses are included"));
+}
+
+#[test]
+fn an_order_that_a_script_loses_has_failed() {
+    let mut history = sale();
+    (0..100).for_each(|_| history.order(MS, 2 * MS, rejected(RejectionCause::ScriptFailed, "the script ended"), &[], false));
+    let run = history.into_run();
+    assert_outcomes(&run, &[("failed_share below 49%", Missed)]);
+    assert_says(&run, &["100 sold + 100 lost to script errors", "100 of 200 operations (50%), most often with \"the script ended\""]);
+}
+
+#[test]
+fn an_order_that_overlapped_a_fault_belongs_to_it_although_none_of_its_requests_failed() {
+    let mut history = sale();
+    let links = vec![Link::Peer { from: MemberIndex(0), to: MemberIndex(1) }];
+    add_fault(&mut history, 3_000 * MS, 4_000 * MS, FaultAction::Links { links, change: LinkChange::Restored });
+    for due in [0, 2_000, 3_500, 8_000].map(|due| due * MS) {
+        history.order(due, due + 1_500 * MS, rejected(RejectionCause::TimedOut, "the free seats were not counted in time"), &[], false);
+    }
+    let result = history.into_run().report.result;
+    assert_eq!((result.faults[0].failed_operations, result.unexplained_failures()), (Some(2), 2));
+}
+
+#[test]
+fn what_ctrl_c_cuts_short_is_unfinished_and_belongs_to_no_fault() {
+    let mut history = sale();
+    history.fault(3_000 * MS, 10_000 * MS);
+    history.order(3_000 * MS, 5_000 * MS, OrderOutcome::Unknown, &[timeout()], true);
+    history.events.push(Event::Interrupted(Interrupted { at: 9_000 * MS }));
+    for outcome in [OrderOutcome::Unknown, OrderOutcome::Conflict, SOLD] {
+        history.order(7_000 * MS, 9_001 * MS, outcome, &[timeout()], true);
+    }
+    let run = history.into_run();
+    assert_says(&run, &["104 = 101 sold + 1 failed + 2 unfinished"]);
+    assert_eq!(run.report.result.faults[0].failed_operations, Some(1));
+}
+
+#[test]
+fn a_freeze_of_ticketcd_without_drivers_is_named_and_decides_no_objective() {
+    let mut history = sale();
+    history.events.push(Event::Paused(Paused { from: 500 * MS, until: 1_300 * MS, driver: None }));
+    let run = history.into_run();
+    assert_outcomes(&run, &[("purchase.response.p99 below 500ms", Unknown)]);
+    assert_says(&run, &["ticketcd itself was frozen for 800 ms"]);
+}
+
+#[test]
+fn buyers_who_stay_with_a_dead_member_are_pointed_out() {
+    let mut history = sale();
+    history.members = vec![MemberInfo { name: String::new(), member_id: 0, endpoint: String::new(), log: None }; 3];
+    add_fault(&mut history, 3_000 * MS, 4_000 * MS, done_to(0, ProcessOperation::Kill));
+    (0..20).for_each(|_| history.order(3_500 * MS, 3_501 * MS, rejected(RejectionCause::Unavailable, "down"), &[refusal()], true));
+    let mut result = history.into_run().report.result;
+    for (members, is_said) in [(Pinning::Pinned, true), (Pinning::Failover, false)] {
+        result.load.members = Some(members);
+        let text = summary::render(&result, Screen::plain(400));
+        assert_eq!(text.contains("20 operations failed because buyers stayed with a member that was down"), is_said, "{text}");
+    }
+}

@@ -1,0 +1,83 @@
+//! The lines that explain a sale's figures: the load that they leave out, and settings that spoilt the sale.
+
+use ticketcd_base::settings::types::Pinning;
+
+use crate::deciding::result::RunResult;
+use crate::deciding::statement::notes::Note;
+use crate::measuring::failure_causes::{FailureCause, FailureGroup};
+use crate::numbers::{counted, list, percent, seconds};
+
+/// A cause has spoilt a sale if it cost at least this share of the orders that were not answered "sold out".
+const SPOILT_SHARE: f64 = 0.1;
+
+/// The load after the last sale. A short summary leaves out the brief tail of a load that was set to end at the sell-out, and counts
+/// its orders with the others.
+pub(super) fn afterwards(result: &RunResult, is_short: bool) -> Option<String> {
+    let load = &result.load;
+    let sale = load.sale?;
+    if is_short && result.notes.contains(&Note::SoldOut.to_string()) {
+        return None;
+    }
+    let orders = load.order_counts().without(&sale.orders);
+    let failed = load.all_failed().saturating_sub(sale.counts.outcomes.failed());
+    let other_failures = failed.saturating_sub(orders.all_failed());
+    let shed = load.shed.saturating_sub(sale.counts.outcomes.shed);
+    let mut parts = Vec::new();
+    match orders.total() {
+        0 => {}
+        all if all == orders.sold_out => parts.push(counted(all, "more sold-out response")),
+        all => parts.push(format!("{} ({})", counted(all, "more order"), orders.unsold().join(", "))),
+    }
+    if other_failures > 0 {
+        parts.push(counted(other_failures, "other failed operation"));
+    }
+    if shed > 0 {
+        parts.push(counted(shed, "shed operation"));
+    }
+    let length = seconds(load.seconds_after_sale());
+    (load.seconds_after_sale() > 0.0 && !parts.is_empty()).then(|| format!("{length} with nothing to sell: {}", list(parts.iter(), "and")))
+}
+
+fn has_spoilt_sale(result: &RunResult, lost: u64) -> bool {
+    let orders = result.load.order_counts();
+    let share = lost as f64 / orders.total().saturating_sub(orders.sold_out).max(1) as f64;
+    result.is_sale() && share >= SPOILT_SHARE
+}
+
+pub(super) fn conflicts(result: &RunResult) -> Option<String> {
+    let gave_up = result.load.order_counts().gave_up;
+    if !has_spoilt_sale(result, gave_up) {
+        return None;
+    }
+    let cause = match result.load.attempts {
+        Some(attempts) if attempts.failed_compares >= gave_up => {
+            let share = percent(attempts.failed_compares as f64 / attempts.all() as f64);
+            format!("after conflicts with other buyers, which failed {share} of the transactions")
+        }
+        _ => "waiting for other buyers".to_owned(),
+    };
+    Some(format!("{} gave up {cause}; compare other strategies with --strategy", counted(gave_up, "order")))
+}
+
+/// The failures at members that a fault had hit, if the buyers could not leave those members.
+pub(super) fn pinned(result: &RunResult) -> Option<String> {
+    if result.load.members != Some(Pinning::Pinned) {
+        return None;
+    }
+    let is_at_hit_member = |group: &&FailureGroup| {
+        let fault = group.fault.and_then(|number| result.faults.get(number.checked_sub(1)?));
+        let (Some(fault), Some(member)) = (fault, &group.member) else { return false };
+        // Without a quorum, no other member could have served them either.
+        fault.members.contains(member) && 2 * fault.members.len() < result.members.len()
+    };
+    let groups = || result.load.failures.iter().filter(is_at_hit_member);
+    let failed: u64 = groups().map(|group| group.operations).sum();
+    if !has_spoilt_sale(result, failed) {
+        return None;
+    }
+    // A client with failover leaves a member that is down, but not one that merely stops responding.
+    let while_down: u64 = groups().filter(|group| group.cause == FailureCause::Down).map(|group| group.operations).sum();
+    let cause = if while_down == failed { "was down" } else { "a fault had hit" };
+    let advice = if 2 * while_down > failed { "; try --set load.members=failover" } else { "" };
+    Some(format!("{} failed because buyers stayed with a member that {cause}{advice}", counted(failed, "operation")))
+}
