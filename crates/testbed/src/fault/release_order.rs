@@ -13,7 +13,7 @@ use super::sequence::is_due_before;
 use super::{ClusterVersion, Inject, Replace};
 use crate::release::versions::DOWNGRADES_FROM;
 use crate::release::{self, EtcdBinary, ReleaseError, Version};
-use crate::testbed::Cluster;
+use crate::testbed::{Backend, Cluster};
 
 /// Why members cannot run the releases of a scenario. `fault` is a position in the plan, from 1; `cluster` is a minor version.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +70,8 @@ pub fn check_releases(plan: &Plan, members: &[Version]) -> Result<(), ReleaseOrd
 pub fn check_named_releases(plan: &Plan, cluster: &Cluster) -> Result<(), ReleaseOrderError> {
     let changes_releases = plan.faults.iter().any(|fault| matches!(fault.inject, Inject::Replace(_) | Inject::ClusterVersion(_)));
     let names: Vec<_> = (0..cluster.members.into()).map(|member| Some(cluster.etcd.as_ref()?.of(member)?.as_str())).collect();
-    if !changes_releases && names.iter().all_equal() {
+    // On other backends, the release may come from an image.
+    if cluster.backend != Backend::Local || (!changes_releases && names.iter().all_equal()) {
         return Ok(());
     }
     let requests = names.iter().copied().chain(replacement_names(plan).map(|(_, etcd)| Some(etcd.as_str()))).unique();
