@@ -63,7 +63,7 @@ fn try_plan(plan: &Plan) -> Result<Outcome, String> {
     Err(format!("{plan}\n  - {}\n{transcript}", harms.join("\n  - ")))
 }
 
-fn panic_message(panic: &dyn Any) -> &str {
+pub fn panic_message(panic: &dyn Any) -> &str {
     panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default()
 }
 
@@ -115,7 +115,7 @@ fn the_fixed_seeds_cover_the_main_cases() {
     assert!(has_fault(&plan) && plan.prefix == Prefix::Shared, "{plan}");
 }
 
-fn chosen_seeds() -> Range<u64> {
+pub fn chosen_seeds() -> Range<u64> {
     let Ok(text) = std::env::var(SEEDS) else { return DEFAULT_SEEDS };
     let parse = |number: &str| number.parse::<u64>().unwrap_or_else(|_| panic!("{SEEDS} must look like 17 or 1..101, but is {text:?}"));
     match text.split_once("..") {
