@@ -517,7 +517,11 @@ impl FaultHistory {
                 self.is_after_load = *reason == NotInjected::LoadOver;
                 self.missed_sale = matches!(reason, NotInjected::SaleTooSlow { .. });
                 self.risked_quorum = matches!(reason, NotInjected::QuorumAtRisk(_));
-                described.trouble = Some(reason.in_words().to_string());
+                described.trouble = Some(match self.assessment {
+                    // Only a fault that was due is assessed without having been injected.
+                    Some(_) => "the load ended while the fault was waiting for its turn".to_owned(),
+                    None => reason.in_words().to_string(),
+                });
             }
             FaultStage::Injected { members, actions, leader } => {
                 (self.from, self.leader) = (Some(at), *leader);

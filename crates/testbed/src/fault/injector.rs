@@ -527,8 +527,8 @@ impl Injector {
                 self.executor.of_fault(fault).release_all();
                 self.record_effects(fault, Vec::from_iter(sale_point.and_then(SalePoint::abandon))).await;
                 let now = self.sink.now();
-                // A fault that has waited for others until the load ended is excused like one that comes after the load.
-                if was_due && reason == NotInjected::LoadOver && planned.miss != Miss::Forbidden {
+                // A fault that was kept waiting until the load ended is judged like one that comes after the load.
+                if was_due && reason == NotInjected::LoadOver {
                     let assessment = Assessment { from: now, until: now, had_effect: false, miss: planned.miss };
                     self.record(fault, now, FaultStage::Assessed(assessment)).await;
                 }
