@@ -99,6 +99,11 @@ pub(super) struct Likeness {
 }
 
 impl Likeness {
+    /// One known heading can be a value by chance, but two hardly.
+    pub(super) fn has_several_columns(self) -> bool {
+        self.required_columns > 1
+    }
+
     pub(super) fn is_complete(self) -> bool {
         self.required_columns == Column::REQUIRED.len()
     }
@@ -172,9 +177,9 @@ impl Header {
     fn lacks(&self, missing: Vec<(Column, Option<String>)>) -> RowProblem {
         let prices = self.unused().filter(|cell| synonyms::mentions_price(cell)).collect_vec();
         if prices.len() > 1 && missing.contains(&(Column::Price, None)) {
-            return RowProblem::PricePerTier { missing, prices: prices.iter().join(", ") };
+            return RowProblem::PricePerTier { missing, prices: listed(prices) };
         }
-        RowProblem::MissingColumns { missing, found: self.cells.iter().filter(|cell| !cell.is_empty()).join(", ") }
+        RowProblem::MissingColumns { missing, found: listed(self.cells.iter().filter(|cell| !cell.is_empty())) }
     }
 
     fn unused(&self) -> impl Iterator<Item = &String> {
@@ -195,10 +200,21 @@ impl Header {
 
     /// Lists the columns that are not read, because one of them may be misspelled.
     pub(super) fn remark(&self) -> Option<String> {
-        let ignored = self.unused().join(", ");
+        let ignored = listed(self.unused());
         let may_have_tiers = !self.positions.contains_key(&Column::TicketType) && self.unused().any(|cell| synonyms::mentions_price(cell));
         let advice = if may_have_tiers { "; to sell at several prices, give each ticket type a row of its own" } else { "" };
-        (!ignored.is_empty()).then(|| format!("these columns of the catalogue are ignored: {}{advice}", printable::cell(&ignored)))
+        (!ignored.is_empty()).then(|| format!("these columns of the catalogue are ignored: {ignored}{advice}"))
+    }
+}
+
+/// Headings for a message. The user has to find one among them, so only a list that no spreadsheet would have is cut short.
+fn listed<'row>(headings: impl IntoIterator<Item = &'row String>) -> String {
+    const HEADINGS_MAX: usize = 100;
+    let mut headings = headings.into_iter();
+    let shown = headings.by_ref().take(HEADINGS_MAX).map(|heading| printable::cell(heading)).join(", ");
+    match headings.count() {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
     }
 }
 

@@ -90,13 +90,13 @@ fn flags(columns: impl IntoIterator<Item = Column>) -> String {
 pub enum RowProblem {
     #[error(
         "the header has {}; add what is missing, or pass {}, where HEADING is one of these: {}",
-        absences(missing), flags(missing.iter().map(|(column, _)| *column)), cell(found)
+        absences(missing), flags(missing.iter().map(|(column, _)| *column)), found
     )]
     MissingColumns { missing: Vec<Missing>, found: String },
     #[error(
         "the header has {}, but several prices ({}); give each tier its own row under the header `{HEADER}`, as in `Gala,VIP,80,100` and \
          `Gala,Standing,30,900`, or sell at just one of the prices with {}",
-        absences(missing), cell(prices), flags(missing.iter().map(|(column, _)| *column))
+        absences(missing), prices, flags(missing.iter().map(|(column, _)| *column))
     )]
     PricePerTier { missing: Vec<Missing>, prices: String },
     #[error("both {} and {} are set to \"{}\"; give each its own column", one.setting(), other.setting(), cell(heading))]

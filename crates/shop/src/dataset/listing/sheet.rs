@@ -73,7 +73,13 @@ impl Sheet {
         records: impl Iterator<Item = Record<'text>>,
         names: &ColumnNames,
     ) -> Result<Self, ListingError> {
-        if Header::likeness(&header.cells, names) == Likeness::default() {
+        let likeness = Header::likeness(&header.cells, names);
+        let is_header = match header.shape() {
+            Shape::Headings => true,
+            Shape::TooFewHeadings | Shape::SingleCell => likeness != Likeness::default(),
+            Shape::Data => likeness.has_several_columns(),
+        };
+        if !is_header {
             return Err(ListingError::NoHeader);
         }
         let header_row = header.number;
@@ -162,12 +168,28 @@ fn check_split_numbers(header: &Header, records: &[Record<'_>]) -> Result<(), Li
     Ok(())
 }
 
-/// The row and the separator that yield most of the required columns.
+/// The row and the separator that yield all required columns, or else the row whose cells the user should be offered as headings.
 pub(super) fn best_header<'text>(
     candidates: impl Iterator<Item = (Option<u8>, Record<'text>)>,
     names: &ColumnNames,
 ) -> Option<(Option<u8>, Record<'text>)> {
-    candidates.min_by_key(|(_, row)| (Reverse(Header::likeness(&row.cells, names)), row.number))
+    candidates.min_by_key(|(_, row)| {
+        let likeness = Header::likeness(&row.cells, names);
+        let shape = if likeness.is_complete() { Shape::Headings } else { row.shape() };
+        // A value such as "Tickets" or "Seats" can be a heading too, so a row of data must not win by its likeness.
+        let likeness = if shape == Shape::Data { Likeness::default() } else { likeness };
+        (shape, Reverse(likeness), row.number)
+    })
+}
+
+/// What a row looks like, whatever its words. The likeliest header comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Shape {
+    Headings,
+    TooFewHeadings,
+    Data,
+    /// A title, or a row that was split at the wrong separator.
+    SingleCell,
 }
 
 /// The rows that are not empty.
@@ -201,12 +223,25 @@ pub(super) fn folded(text: &str) -> String {
     if text.is_ascii() { text.to_ascii_lowercase() } else { text.nfkc().collect::<String>().to_lowercase() }
 }
 
+fn is_number(cell: &str) -> bool {
+    cell.contains(|letter: char| letter.is_ascii_digit()) && !cell.contains(char::is_alphabetic)
+}
+
 impl Record<'_> {
+    fn shape(&self) -> Shape {
+        match self.cells.iter().filter(|cell| !cell.is_empty()).count() {
+            0 | 1 => Shape::SingleCell,
+            _ if self.cells.iter().any(|cell| is_number(cell)) => Shape::Data,
+            cells if cells < Column::REQUIRED.len() => Shape::TooFewHeadings,
+            _ => Shape::Headings,
+        }
+    }
+
     /// Rejects a row whose cells may have slipped into other columns, or that may have swallowed other rows.
     fn check_shape(&self, header: &Header, separator: char) -> Result<(), RowProblem> {
         let columns = header.cells.len();
-        let is_number = |cell: &&str| cell.contains(|letter: char| letter.is_ascii_digit()) && !cell.contains(char::is_alphabetic);
-        let is_like_a_row = |line: &str| line.split(separator).count() >= columns && line.split(separator).filter(is_number).count() >= 2;
+        let is_like_a_row =
+            |line: &str| line.split(separator).count() >= columns && line.split(separator).filter(|cell| is_number(cell)).count() >= 2;
         let lines = self.written.lines();
         // A single line may have an inch sign, which opens nothing.
         let would_swallow_a_row = || records(&format!("{}\nnext", self.written), separator as u8).count() == 1;

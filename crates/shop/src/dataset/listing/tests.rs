@@ -59,6 +59,15 @@ fn mapped_headings_come_first_and_must_exist() {
 }
 
 #[test]
+fn the_real_headings_are_offered_even_if_a_value_could_be_a_heading() {
+    let headings = "one of these: Artist, Cost, Inventory";
+    assert_says("Artist,Cost,Inventory\nConcert,30,100\n", headings);
+    assert_says("Artist;Cost;Inventory\nTickets, regular;23,00;100\n", headings);
+    assert_says("Summer\nArtist,Cost,Inventory\nSeats\nTickets,30,100\n", headings);
+    assert_says(format!("{}Inventory\n", "A heading that is not known,".repeat(20)), "known, Inventory");
+}
+
+#[test]
 fn all_missing_columns_are_reported_with_a_remedy() {
     for header in ["event,a,b", "a,b,c"] {
         assert_says(header, "--set dataset.columns.price=HEADING --set dataset.columns.quantity=HEADING");
