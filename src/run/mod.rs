@@ -274,11 +274,14 @@ async fn evaluate(Recorded { directory: path, conducted }: Recorded, page: Optio
     if let (Some(page), Ok(result)) = (&page, &judged) {
         page.conclude(result);
     }
+    // The failure may well be that nothing can be written.
+    let record_failure = |failure: &RunError| drop(ticketcd_report::conclusion::ending::Ending::aborted(failure).record(&path));
     match (conducted, &judged) {
         // A violation dominates a later failure of the run.
         (Err(failure), Ok(result)) if result.verdict == ticketcd_report::RunVerdict::Violation => tracing::error!("{failure}"),
-        (conducted, _) => conducted?,
+        (conducted, _) => conducted.inspect_err(record_failure)?,
     }
-    let result = judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", path.display())))?;
+    let result =
+        judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", path.display()))).inspect_err(record_failure)?;
     Ok(Finished { result, directory: path })
 }
