@@ -131,9 +131,13 @@ impl SaleGate {
         Self { has_exact_shares: true, ..self }
     }
 
-    /// Whether one transaction for this many tickets would carry the sale past the next fault. A batch must then be split.
+    pub fn has_exact_shares(&self) -> bool {
+        self.has_exact_shares
+    }
+
+    /// Whether one transaction for this many tickets would carry the sale past a fault that is not due yet. A batch must then be split.
     pub fn would_overshoot(&self, tickets: u64) -> bool {
-        let next = self.pending_points().next().filter(|point| self.has_exact_shares && !point.reached.is_cancelled());
+        let next = self.pending_points().find(|point| self.has_exact_shares && !point.reached.is_cancelled());
         next.is_some_and(|point| self.sold().saturating_add(tickets) > self.limit(point))
     }
 
@@ -186,16 +190,22 @@ impl SaleGate {
         admitted
     }
 
-    /// Keeps a purchase from triggering a fault while most of the share is only in flight. Also returns how many tickets may be sold once
-    /// the transactions in flight have ended.
-    pub(super) async fn queue_rival(&self, tickets: u64, compared: Option<Blob>) -> (Admitted<'_>, u64) {
+    /// Few such purchases can be in flight, so the one that could complete the share triggers the fault on its way to etcd.
+    pub(super) async fn queue_rival(&self, tickets: u64, compared: Option<Blob>) -> Admitted<'_> {
         let enter = |point: Option<&Point>, tally: &mut Tally| {
-            let reach = tally.sold().saturating_add(tally.in_flight_tickets + tally.added_by(tickets, compared.as_ref()));
-            let is_early = |point: &Point| reach >= self.target(point) && tally.sold() + self.margin() < self.target(point);
-            if self.has_exact_shares && tally.in_flight_tickets > 0 && point.is_some_and(is_early) {
-                return None;
+            if let Some(point) = point {
+                let reach = tally.sold().saturating_add(tally.in_flight_tickets + tally.added_by(tickets, compared.as_ref()));
+                let is_close = tally.sold() + self.margin() >= self.target(point);
+                let fits = reach <= self.limit(point);
+                // If nothing is in flight, no room will come free for an order that is too large.
+                if (is_close && reach >= self.target(point)) || (!fits && tally.in_flight_tickets == 0) {
+                    point.reached.cancel();
+                }
+                if !fits {
+                    return None;
+                }
             }
-            Some(self.add_in_flight(tally, tickets, compared.clone()))
+            Some(self.add_in_flight(tally, tickets, compared.clone()).0)
         };
         self.wait_for_room(enter).await
     }

@@ -288,7 +288,11 @@ impl SaleGate {
     /// Admits any other purchase of this many tickets. Those that compete for the same thing, `compared`, are taken to succeed one at a
     /// time.
     pub async fn admit_rival(&self, tickets: u64, compared: Option<Blob>) -> Admitted<'_> {
-        let (admitted, reach) = self.queue_rival(tickets, compared).await;
+        if self.has_exact_shares {
+            return self.queue_rival(tickets, compared).await;
+        }
+        self.approach().await;
+        let (admitted, reach) = self.add_in_flight(&mut self.tally.lock(), tickets, compared);
         for point in self.pending_points() {
             let (stock, needed) = (self.stock(), point.share.of(self.stock()));
             let is_close = (needed..stock.min(needed.saturating_add(stock / CLOSE_DIVISOR))).contains(&reach);

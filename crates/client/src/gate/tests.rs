@@ -277,6 +277,8 @@ mod exact_shares {
     fn a_batch_must_not_jump_over_a_fault() {
         let sale = opened([fault(0, "50%")], 100).with_exact_shares();
         assert!(!sale.would_overshoot(54) && sale.would_overshoot(55));
+        sale.store(5, 46);
+        assert!(!sale.would_overshoot(8) && sale.would_overshoot(9));
         drop(sale.point(0));
         assert!(!sale.would_overshoot(100));
     }

@@ -202,6 +202,8 @@ impl<'a> Checkout<'a> {
         self.attempts += 1;
         let admitted = match &self.cache.gate {
             Some(gate) if self.claimed.is_empty() => Some(gate.admit_rival(self.order.tickets(), contested_key(&txn)).await),
+            // Without compares, every claim for a seat sells it once more.
+            Some(gate) if gate.has_exact_shares() && txn.compares.is_empty() => Some(gate.admit_rival(self.order.tickets(), None).await),
             Some(gate) => Some(gate.admit_claim(&self.claimed).await),
             None => None,
         };
