@@ -33,7 +33,8 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
         Command::Metrics => print(&metrics()),
         Command::Show { scenario, changes, resolved } => {
             // The file is validated first: errors are reported instead of printing it.
-            let overrides = changes.overrides(1, scenario.starts_with("exec"))?;
+            let is_for_program = scenario::Source::is_built_in(&scenario) && scenario.starts_with("exec");
+            let overrides = changes.overrides(super::run::new_seed(), is_for_program)?;
             let loaded = scenario::load_adjusted(&scenario, &overrides, |scenario| changes.adjust(scenario))?;
             if resolved || changes.no_faults || !overrides.is_empty() {
                 print(&loaded.to_resolved_toml())

@@ -8,6 +8,7 @@ use rand::seq::IndexedRandom as _;
 use ticketcd_base::settings::limits::SPAN_MAX;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::{Share, Span, Target};
+use ticketcd_base::terminal::announce_once;
 use toml::{Table, Value};
 
 use super::fault_phrase::{Fault, KILL, PARTITION, PAUSE, Phrase, Start};
@@ -80,6 +81,7 @@ fn keys(rest: &Scenario, sells: bool, timeline: Timeline, seed: u64, parsed: Vec
             None if timeline == Timeline::Clock => keys.push(Override::new("random_faults", random_faults(&pool)).typed_as(phrase.typed())),
             // The faults of `[random_faults]` go by the clock, so they would miss a short sale.
             None => {
+                announce_once(&format!("note: --fault random has chosen its faults with seed {seed}"));
                 let count = random.random_range(2..=4_u8);
                 faults.extend((0..count).filter_map(|_| pool.choose(&mut random).cloned()));
             }

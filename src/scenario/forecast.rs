@@ -5,6 +5,7 @@ use std::time::Duration;
 use itertools::Itertools as _;
 use ticketcd_base::settings::limits::EVENTS_MAX;
 use ticketcd_base::settings::types::Popularity;
+use ticketcd_history::fault::Miss;
 use ticketcd_history::names::StrategyName;
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_model::Keyspace;
@@ -12,6 +13,7 @@ use ticketcd_report::numbers::{count, counted};
 use ticketcd_testbed::fault::{Plan, PlannedFault};
 
 use super::run_time::CALIBRATION_SECONDS;
+use super::types::ScheduledFault;
 use super::{ASSUMED_RATE, RunKind, Scenario, time};
 
 /// The orders per second that a small machine sells if buyers don't get in each other's way.
@@ -39,12 +41,11 @@ impl Scenario {
 
     /// Says why the faults that wait for the sale can miss their shares, if they can.
     pub(super) fn share_caveat(&self, kind: &RunKind) -> Option<String> {
-        if !self.faults.iter().any(super::types::ScheduledFault::waits_for_sale) {
+        if !self.faults.iter().any(ScheduledFault::waits_for_sale) {
             return None;
         }
         let load = &self.load;
         let tickets = self.tickets_on_sale();
-        let miss = |most: f64| format!("a fault can miss its share by up to {}", counted(most.min(tickets) as u64, "ticket"));
         let is_noticeable = |most: f64| most > tickets / MISS_ONE_IN;
         let of_crowd = f64::from(load.buyers) * self.largest_order();
         if *kind != RunKind::Workload && self.shop.is_none() {
@@ -52,9 +53,10 @@ impl Scenario {
         } else if load.drivers.is_some() {
             Some("The purchases of drivers cannot be held back, so a fault comes after its share, and can miss a short sale.".to_owned())
         } else if !load.exact_shares && is_noticeable(of_crowd) {
-            Some(format!("With load.exact_shares = false, {}.", miss(of_crowd)))
+            Some("The crowd is not held back (load.exact_shares = false), so a fault can come well before or after its share.".to_owned())
         } else if is_noticeable(self.largest_order()) {
-            Some(format!("An order cannot be split, so {}.", miss(self.largest_order())))
+            let most = counted(self.largest_order().min(tickets) as u64, "ticket");
+            Some(format!("An order cannot be split, so a fault can miss its share by up to {most}."))
         } else {
             None
         }
@@ -126,8 +128,7 @@ impl Scenario {
     fn sold_out_by_calibration(&self) -> Option<String> {
         (self.load.arrivals.has_share() && self.seconds_to_sell_out(f64::INFINITY) < CALIBRATION_SECONDS).then(|| {
             format!(
-                "The calibration of the rate will probably sell all {} before the load begins. Sell more tickets (--tickets), or run with \
-                 a rate in operations per second (--rate).",
+                "The calibration of the rate will probably sell all {} before the load begins. Sell more tickets (--tickets).",
                 counted(self.tickets_on_sale() as u64, "ticket")
             )
         })
@@ -147,7 +148,7 @@ impl Scenario {
         for (number, fault) in (1..).zip(&plan.faults).filter(|(_, fault)| !waits_for_sale(fault)) {
             if fault.due <= end {
                 end = end.saturating_add(fault.inject.lasts());
-            } else if fault.miss != ticketcd_history::fault::Miss::Allowed {
+            } else if fault.miss != Miss::Allowed {
                 late.push(format!("fault {number} at {}", time(fault.due)));
             }
         }
@@ -173,5 +174,25 @@ impl Scenario {
              (--tickets), use a longer --duration, or give the fault a time.",
             index + 1
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::{LESSONS, library, load};
+
+    #[test]
+    fn built_in_scenarios_get_no_warnings() {
+        for embedded in library().iter().chain(LESSONS) {
+            assert_eq!(load(embedded.name, &[]).unwrap().warnings(&RunKind::Workload), Vec::<String>::new(), "{}", embedded.name);
+        }
+    }
+
+    #[test]
+    fn a_warm_up_can_sell_only_a_tenth_of_the_stock() {
+        let most = |name: &str, stock| load(name, &[]).unwrap().warm_up_operations_max(stock);
+        // Each operation of `sale` is an order for at most two tickets.
+        assert_eq!([most("sale", None), most("sale", Some(19)), most("kv", None)], [Some(50), Some(0), None]);
     }
 }

@@ -107,10 +107,10 @@ const LIBRARY: &[Embedded] = embed!(
     "",
     [
         "quickstart",
-        "sale",
         "concert",
         "hard-concert",
         "rush",
+        "sale",
         "ci-gate",
         "flash-sale",
         "box-office",

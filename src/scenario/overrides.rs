@@ -202,7 +202,17 @@ impl Override {
         let argument = format!("{}={text}", self.path);
         let is_plain = argument.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-=,%/".contains(letter));
         let argument = if is_plain { argument } else { shell::word(&argument) };
-        (Self::split_values(text).ok()?.len() > 1).then(|| format!("to compare several values, use `ticketcd run` with --vary {argument}"))
+        let to_vary = format!("to compare several values, use `ticketcd run` with --vary {argument}");
+        let is_digits = |group: &str| !group.is_empty() && group.bytes().all(|digit| digit.is_ascii_digit());
+        let has_thousands = text.contains(',') && text.split(',').all(is_digits) && text.split(',').skip(1).all(|group| group.len() == 3);
+        let has_several = Self::split_values(text).is_ok_and(|values| values.len() > 1);
+        let to_join = format!("write a number without commas, as in {}", text.replace(',', ""));
+        match (has_thousands, has_several) {
+            (true, true) => Some(format!("{to_join}; {to_vary}")),
+            (true, false) => Some(to_join),
+            (false, true) => Some(to_vary),
+            (false, false) => None,
+        }
     }
 
     /// Sets the value in a document. Tables that are not there yet are added. A value that is a table replaces the whole table, so the
@@ -374,7 +384,9 @@ fn explain(mut problem: Problem, scenario: &Scenario, source: &Source, overrides
         let enough = too_short.enough;
         let has_fault_flags = overrides.iter().any(|flag| flag.phrase().is_some());
         if let Some(flag) = cause(overrides, "load.duration").filter(|_| !has_fault_flags) {
-            let alternative = if too_short.fits_without_faults { ", or add --no-faults to run without the faults" } else { "" };
+            // `--no-faults` cannot be combined with `--fault random`.
+            let may_drop_faults = too_short.fits_without_faults && !overrides.iter().any(|flag| flag.is_typed_for("random_faults"));
+            let alternative = if may_drop_faults { ", or add --no-faults to run without the faults" } else { "" };
             let error = ScenarioError::new(format!("{flag} is too short for this scenario: {}", too_short.reason));
             return error.help(Some(format!("use --duration {enough} or longer{alternative}")));
         }

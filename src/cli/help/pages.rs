@@ -13,7 +13,6 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
             "duration",
             "tickets",
             "fault",
-            "no-faults",
             "set",
             "vary",
             "objective",

@@ -47,7 +47,7 @@ pub(super) fn total(Scenario { load, faults, random_faults, .. }: &Scenario) -> 
     between("load.total", total, 1, limits::OPERATIONS_MAX)?;
     if !faults.is_empty() || random_faults.is_some() {
         let problem = Problem::new("load.total", "the load could end before the scenario's faults are due");
-        return Err(problem.help("add --no-faults, or give the load a duration instead"));
+        return Err(problem.help("run without faults (--no-faults), or give the load a duration instead"));
     }
     if matches!(load.arrivals, Arrivals::Ramp(_) | Arrivals::Spike(_) | Arrivals::Search(_)) {
         let problem = Problem::new("load.total", "a load whose rate changes over time cannot end after a number of operations");
