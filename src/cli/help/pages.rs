@@ -11,7 +11,6 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
             "clients",
             "rate",
             "duration",
-            "tickets",
             "fault",
             "set",
             "vary",
