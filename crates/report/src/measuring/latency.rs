@@ -119,7 +119,7 @@ impl Default for Tally {
 
 impl Tally {
     fn add(&mut self, sample: &Sample, window: &Window) {
-        if window.covers(sample) {
+        if sample.counts_in(window) {
             self.due += 1;
             self.has_sales |= sample.sold;
             self.latencies.iter_mut().for_each(|latencies| latencies.add(sample));

@@ -233,6 +233,18 @@ impl LoadResult {
         self.sale.map_or((self.all_failed(), self.achieved), |sale| (sale.counts.outcomes.failed(), sale.counts.outcomes.ended()))
     }
 
+    /// What the rates and shares of a sale don't count, if anything.
+    pub(crate) fn left_out_of_shares(&self) -> Option<&'static str> {
+        let (_, ended) = self.failed_of_ended();
+        let refusals = self.sale?.orders.sold_out;
+        match (ended.saturating_add(refusals) < self.achieved, refusals > 0) {
+            (true, true) => Some("until the last sale, without sold-out responses"),
+            (true, false) => Some("until the last sale"),
+            (false, true) => Some("without sold-out responses"),
+            (false, false) => None,
+        }
+    }
+
     /// For how long the load went on with nothing left to sell.
     pub fn seconds_after_sale(&self) -> f64 {
         self.seconds - self.rate_seconds()

@@ -142,7 +142,7 @@ impl Latencies<'_> {
         let is_failed_sale = |sample: &Sample| {
             self.operation == Timed::SoldPurchase && sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Error
         };
-        let covered = self.statistics.samples.due(self.window.due()).filter(|sample| self.window.covers(sample));
+        let covered = self.statistics.samples.due(self.window.due()).filter(|sample| sample.counts_in(self.window));
         covered.filter(move |sample| sample.is_of(self.operation) || is_failed_sale(sample))
     }
 

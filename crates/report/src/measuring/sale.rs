@@ -43,7 +43,7 @@ pub struct SaleResult {
 }
 
 impl SaleCounts {
-    /// Counts an operation of the load that the window covers.
+    /// Counts an operation of the load that was due before the sell-out.
     pub(crate) fn add_due(&mut self, sample: &Sample) {
         if !sample.is_refusal() {
             self.outcomes.add(sample.outcome);
@@ -56,7 +56,7 @@ impl SaleResult {
         let counts =
             SaleCounts { seconds: load.until_sold_out().seconds(), succeeded_in_time: rated_in(samples, load), ..SaleCounts::default() };
         let mut sale = Self { counts, ..Self::default() };
-        for sample in samples.iter().filter(|sample| sample.is_load() && load.covers(sample)) {
+        for sample in samples.iter().filter(|sample| sample.is_load() && sample.counts_in(load)) {
             sale.counts.add_due(&sample);
             if let (Purpose::Purchase, Some(result)) = (sample.purpose, sample.order) {
                 sale.orders.count(result);

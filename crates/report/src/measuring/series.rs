@@ -91,7 +91,7 @@ impl SecondResult {
             response.add(&sample);
             service.add(&sample);
             if let Some(sale) = &mut self.sale
-                && load.covers(&sample)
+                && sample.counts_in(load)
             {
                 sale.add_due(&sample);
             }

@@ -19,7 +19,6 @@ use ticketcd_judge::explain::{self, Explain};
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
-use crate::measuring::operations::Sample;
 use crate::measuring::recovery::Recovery;
 use crate::measuring::space_alarm::SpaceAlarm;
 use crate::measuring::spans::Spans;
@@ -252,11 +251,6 @@ impl Window {
     /// When its operations were due. The whole load has all of them, even those that began while it was being stopped.
     pub(crate) fn due(&self) -> Range<Nanos> {
         if self.is_whole_load { 0..Nanos::MAX } else { self.from..self.until }
-    }
-
-    /// Whether an operation counts in its latencies and shares. The load after a sell-out does not.
-    pub(crate) fn covers(&self, sample: &Sample) -> bool {
-        self.due().contains(&sample.due) && !(sample.is_load() && self.is_sold_out(sample.due))
     }
 
     pub(crate) fn is_sold_out(&self, at: Nanos) -> bool {

@@ -146,10 +146,9 @@ fn outage(result: &RunResult) -> Option<String> {
     let whose = if result.sources().api.is_some() { "between the shop and etcd, " } else { "" };
     let availability = result.availability.as_ref()?;
     let slowed = if result.was_slowed() { "; etcd's outages may have been shorter, because ticketcd slowed the load down" } else { "" };
-    let failed_operations = result.load.all_failed();
-    let operations = match availability.whole.failed_requests {
-        requests if requests > 0 && requests != failed_operations => {
-            format!(" (an operation can send several, and {} failed)", counted(failed_operations, "operation"))
+    let operations = match (availability.whole.failed_requests, result.load.failed_operations) {
+        (requests @ 1.., Some(failed)) if requests != failed => {
+            format!(" (an operation can send several requests, and {} failed)", counted(failed, "operation"))
         }
         _ => String::new(),
     };
@@ -320,21 +319,9 @@ fn failed_share(load: &LoadResult) -> Option<String> {
 /// `37 of 323 operations (11%)`; none if no operation of the sale failed.
 fn failures_of_all(load: &LoadResult) -> Option<String> {
     let (failed, ended) = load.failed_of_ended();
-    let share = load.failed_share.map(precise_percent).into_iter().chain(left_out_of_shares(load).map(str::to_owned)).join(" ");
+    let share = load.failed_share.map(precise_percent).into_iter().chain(load.left_out_of_shares().map(str::to_owned)).join(" ");
     let share = if share.is_empty() { share } else { format!(" ({share})") };
     (failed > 0).then(|| format!("{} of {}{share}", count(failed), counted(ended, "operation")))
-}
-
-/// What the shares of a sale don't count, if anything.
-pub(crate) fn left_out_of_shares(load: &LoadResult) -> Option<&'static str> {
-    let (_, ended) = load.failed_of_ended();
-    let refusals = load.sale?.orders.sold_out;
-    match (ended.saturating_add(refusals) < load.achieved, refusals > 0) {
-        (true, true) => Some("until the last sale, without sold-out responses"),
-        (true, false) => Some("until the last sale"),
-        (false, true) => Some("without sold-out responses"),
-        (false, false) => None,
-    }
 }
 
 /// The orders that count as failed, although the shop did not refuse them.
@@ -468,7 +455,7 @@ fn offered(load: &LoadResult) -> String {
     }
     text.push_str(&format!("; {} ended without an error in that time", count(load.succeeded_in_time())));
     let per_second = rate(load.operations_per_second);
-    text.push_str(&match left_out_of_shares(load) {
+    text.push_str(&match load.left_out_of_shares() {
         Some(left_out) => format!(" ({} {left_out}: {per_second})", count(load.rated_successes())),
         None => format!(" ({per_second})"),
     });

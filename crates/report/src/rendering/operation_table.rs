@@ -7,7 +7,6 @@ use crate::deciding::result::RunResult;
 use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, grants_per_second, is_load};
 use crate::numbers::{count, rate};
-use crate::rendering::load_lines::left_out_of_shares;
 use crate::table::Table;
 
 /// Where the watch latency comes from, unless the workload `kv` has watchers.
@@ -67,7 +66,7 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let is_of_collectors = result.watchers.is_none() && measured_lines(result).any(|line| line.operation == Timed::Delivery(None));
     let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, for acknowledged writes only."));
     let orders = result.load.order_counts();
-    let of_sale = left_out_of_shares(&result.load).map(|left_out| format!("The operations are counted {left_out}."));
+    let of_sale = result.load.left_out_of_shares().map(|left_out| format!("The operations are counted {left_out}."));
     let unsold = (orders.gave_up + orders.declined > 0).then(|| "Orders that gave up or were declined count as succeeded.".to_owned());
     let acquire = grants_per_second(&result.latency, &Period::Steady)
         .map(|_| "acquire is the first part of lock: the wait for the grant.".to_owned());
@@ -77,7 +76,7 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
 /// What a table of latencies leaves out, and why the rows for sales and for a member's watch can exceed the figures that they seem to be a part of.
 pub(crate) fn explain_subsets(result: &RunResult) -> Vec<String> {
     let steady = || result.latency.iter().filter(|line| line.phase.is_steady());
-    let mut lines = Vec::from_iter(left_out_of_shares(&result.load).map(|left_out| format!("The operations are timed {left_out}.")));
+    let mut lines = Vec::from_iter(result.load.left_out_of_shares().map(|left_out| format!("The operations are timed {left_out}.")));
     if steady().any(|line| line.operation == Timed::SoldPurchase && line.count > result.load.sold) {
         lines.push("sold purchase includes the orders that were cut short, because they might have been sold.".to_owned());
     }

@@ -20,6 +20,7 @@ use crate::measuring::failures::{FailedOperation, Failures};
 use crate::measuring::orders::OrderResult;
 use crate::measuring::spool::{Record, Spool};
 use crate::measuring::traffic::Origin;
+use crate::measuring::windows::Window;
 use crate::numbers::nonzero_counts;
 
 /// What became of an operation that was due.
@@ -187,6 +188,11 @@ impl Sample {
     /// Whether it is part of the load. Compactions and defragmentations are timed like the load, but are in none of its counts or rates.
     pub fn is_load(&self) -> bool {
         Origin::of(self.purpose).is_operation()
+    }
+
+    /// Whether it counts in the latencies and shares of a window. The load after a sell-out does not.
+    pub(crate) fn counts_in(&self, window: &Window) -> bool {
+        window.due().contains(&self.due) && !(self.is_load() && window.is_sold_out(self.due))
     }
 
     /// Whether it is an order that was answered "sold out".

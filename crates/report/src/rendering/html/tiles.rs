@@ -122,7 +122,7 @@ fn errors(result: &RunResult) -> Option<Tile> {
     let (failed, ended) = load.failed_of_ended();
     let shed = load.sale.map_or(load.shed, |sale| sale.counts.outcomes.shed);
     let more = if shed > 0 { format!("; {} more were shed", count(shed)) } else { String::new() };
-    let left_out = load_lines::left_out_of_shares(load).map(|left_out| format!(" ({left_out})")).unwrap_or_default();
+    let left_out = load.left_out_of_shares().map(|left_out| format!(" ({left_out})")).unwrap_or_default();
     let cause = if failed > 0 { most_often(load) } else { String::new() };
     let later = match load.all_failed().saturating_sub(failed) {
         0 => String::new(),

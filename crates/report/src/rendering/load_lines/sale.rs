@@ -5,7 +5,7 @@ use ticketcd_base::settings::types::Pinning;
 use crate::deciding::result::RunResult;
 use crate::deciding::statement::notes::Note;
 use crate::measuring::failure_causes::{FailureCause, FailureGroup};
-use crate::numbers::{counted, list, percent, seconds};
+use crate::numbers::{counted, list, milliseconds, percent, seconds};
 
 /// A cause has spoilt a sale if it cost at least this share of the orders that were not answered "sold out".
 const SPOILT_SHARE: f64 = 0.1;
@@ -34,8 +34,9 @@ pub(super) fn afterwards(result: &RunResult, is_short: bool) -> Option<String> {
     if shed > 0 {
         parts.push(counted(shed, "shed operation"));
     }
-    let length = seconds(load.seconds_after_sale());
-    (load.seconds_after_sale() > 0.0 && !parts.is_empty()).then(|| format!("{length} with nothing to sell: {}", list(parts.iter(), "and")))
+    let idle_seconds = load.seconds_after_sale();
+    let length = if idle_seconds < 1.0 { milliseconds(idle_seconds * 1e3) } else { seconds(idle_seconds) };
+    (idle_seconds > 0.0 && !parts.is_empty()).then(|| format!("{length} with nothing to sell: {}", list(parts.iter(), "and")))
 }
 
 fn has_spoilt_sale(result: &RunResult, lost: u64) -> bool {
