@@ -394,10 +394,10 @@ fn latency(result: &RunResult, is_short: bool) -> Vec<String> {
     let operation = line.operation.name().replace('_', " ");
     let figures = [format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")];
     // A web shop's error does not mean that it has rejected the order.
-    let refusals = if line.unmeasured.sold_out > 0 { "sold-out responses, " } else { "" };
     let has_errors = line.unmeasured.rejected > 0;
     let left_out = match result.sources().api {
-        Some(_) if has_errors => Some(format!("{refusals}errors and declined orders are left out")),
+        Some(_) if has_errors && line.unmeasured.sold_out > 0 => Some("errors and refusals are left out".to_owned()),
+        Some(_) if has_errors => Some("errors and declined orders are left out".to_owned()),
         _ => line.unmeasured.left_out(),
     };
     figures.into_iter().step_by(if is_short { 2 } else { 1 }).chain(left_out).collect()
