@@ -19,9 +19,9 @@ use self::wish::Wish;
 use crate::guest::chosen_seeds;
 
 // The seeds that CI runs. If you change how wishes are generated, choose new ones that are as quick and cover as much.
-const ONE_LINE: u64 = 1;
-const FILE: u64 = 2;
-const INTERRUPTED: u64 = 3;
+const ONE_LINE: u64 = 48;
+const FILE: u64 = 8;
+const INTERRUPTED: u64 = 51;
 
 fn expect_true_story(seed: u64) {
     let outcome = try_wish(&Wish::generate(seed)).unwrap_or_else(|failure| panic!("{failure}"));

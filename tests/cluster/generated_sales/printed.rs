@@ -81,7 +81,7 @@ pub fn seconds_after(text: &str, words: &str) -> Option<Number> {
 
 /// The count that has exactly this name in a list such as `9 = 4 sold + 5 sold out`, or 0.
 pub fn count_of(text: &str, name: &str) -> usize {
-    let text = text.replace(", ", "+");
+    let text = text.replace(", ", "+").replace(" and ", "+");
     let parts = text.split(['=', '+', '(', ')', '·', ':']).filter_map(|part| part.trim().split_once(' '));
     parts.filter(|(_, words)| *words == name).filter_map(|(number, _)| Number::parse(number)).map(Number::count).sum()
 }

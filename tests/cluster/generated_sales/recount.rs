@@ -195,11 +195,12 @@ impl Recount {
         let afterwards = printed.line("Afterwards");
         let both = |name| count_of(printed.line("Orders"), name) + count_of(afterwards, name);
         let exactly = |answers| self.count(answers)..=self.count(answers);
-        let later_orders = count_of(afterwards, "more orders") + count_of(afterwards, "more order");
+        let later_refusals = count_of(afterwards, "more sold-out responses") + count_of(afterwards, "more sold-out response");
+        let later_orders = later_refusals + count_of(afterwards, "more orders") + count_of(afterwards, "more order");
         let total = self.measured().count();
         found.expect_within("the number of orders", numbers(printed.line("Orders"))[0].count() + later_orders, total..=total);
         found.expect_within("the number of orders sold", both("sold"), exactly(&[Answer::Sold]));
-        found.expect_within("the number of sold-out responses", both("sold out"), exactly(&[Answer::SoldOut]));
+        found.expect_within("the number of sold-out responses", both("sold out") + later_refusals, exactly(&[Answer::SoldOut]));
         // An order that Ctrl-C has cut short is not a failure.
         let failed_min = if self.was_interrupted { 0 } else { self.count(&[Answer::Unknown, Answer::Failed]) };
         let failed_max = self.measured().filter(|order| order.may_have_failed()).count();
@@ -314,9 +315,12 @@ impl Recount {
             return vec!["the objective on purchases has disappeared".to_owned()];
         };
         let Some(p99) = self.percentile(0.99) else { return Vec::new() };
+        // A slow "sold out" counts against the bound.
+        let has_slow_refusal =
+            self.measured().any(|order| order.answer == Answer::SoldOut && order.seconds() * (1.0 + HISTOGRAM_ERROR) >= bound);
         let is_wrong = match objective.outcome {
             ObjectiveOutcome::Met => *p99.start() >= bound,
-            ObjectiveOutcome::Missed => *p99.end() < bound,
+            ObjectiveOutcome::Missed => *p99.end() < bound && !has_slow_refusal,
             ObjectiveOutcome::Unknown => false,
         };
         Vec::from_iter(is_wrong.then(|| format!("{:?} is {:?}, but the history gives {p99:?} s", objective.sentence, objective.outcome)))

@@ -136,7 +136,7 @@ fn has_load_begun(progress: &str) -> bool {
 }
 
 fn false_violations(wish: &Wish, result: &RunResult) -> Vec<String> {
-    let checks = result.checks.iter().filter(|finding| !wish.may_fail.contains(&finding.name.as_str()));
+    let checks = result.checks.iter().filter(|finding| !wish.may_fail.contains(&finding.check()));
     let groups = checks.flat_map(|finding| finding.anomalies.iter().map(move |group| (finding, group)));
     let unexplained = groups.filter(|(_, group)| group.standing == Some(Standing::Violation) && group.known_bug.is_none());
     unexplained.map(|(finding, group)| format!("the check {} reports {} on stock etcd", finding.name, group.kind)).collect()

@@ -10,6 +10,7 @@ use ticketcd::scenario::types::Strategy;
 use ticketcd_base::printable::shell;
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::streams::stream;
+use ticketcd_history::names::CheckName;
 use ticketcd_testbed::fault::{FaultGenerator, Inject};
 
 use crate::support::Until;
@@ -32,7 +33,7 @@ pub struct Wish {
     /// The content of [`FILE`], if the arguments use one.
     pub file: Option<String>,
     /// The checks that its strategy fails by design.
-    pub may_fail: Vec<&'static str>,
+    pub may_fail: &'static [CheckName],
     /// The exact stock, if it asks for one.
     pub tickets: Option<u32>,
     /// Its objective for the response time of purchases.
@@ -59,7 +60,7 @@ impl Wish {
         let sale = Sale::generate(generator);
         let mut wish = if generator.percent(55) { sale.in_one_line(generator) } else { sale.in_a_file(generator) };
         wish.name = format!("seed-{seed}");
-        wish.may_fail = sale.strategy.and_then(Strategy::with_defaults).map(|strategy| strategy.fails_by_design()).unwrap_or_default();
+        wish.may_fail = sale.strategy.and_then(Strategy::with_defaults).map(|strategy| strategy.checks_it_may_fail()).unwrap_or_default();
         wish.add("--seed", seed);
         wish.end(Until::Elapsed { time: &format!("{}s", sale.seconds_max), because: "most large halls would take minutes to sell out" });
         if generator.percent(35) {
