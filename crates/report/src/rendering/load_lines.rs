@@ -398,6 +398,10 @@ fn latency(result: &RunResult, is_short: bool) -> Vec<String> {
     let left_out = match result.sources().api {
         Some(_) if has_errors && line.unmeasured.sold_out > 0 => Some("errors and refusals are left out".to_owned()),
         Some(_) if has_errors => Some("errors and declined orders are left out".to_owned()),
+        // The shorter form keeps a short summary's latency on one line.
+        None if is_short && has_errors && line.unmeasured.sold_out > 0 && line.unmeasured.declined == 0 => {
+            Some(format!("refusals and {} are left out", counted(line.unmeasured.rejected, "error")))
+        }
         _ => line.unmeasured.left_out(),
     };
     figures.into_iter().step_by(if is_short { 2 } else { 1 }).chain(left_out).collect()

@@ -5,10 +5,13 @@ use ticketcd_base::settings::types::Pinning;
 use crate::deciding::result::RunResult;
 use crate::deciding::statement::notes::Note;
 use crate::measuring::failure_causes::{FailureCause, FailureGroup};
-use crate::numbers::{counted, list, milliseconds, percent, seconds};
+use crate::numbers::{counted, list, milliseconds, seconds};
 
-/// A cause has spoilt a sale if it cost at least this share of the orders that were not answered "sold out".
-const SPOILT_SHARE: f64 = 0.1;
+/// Conflicts have spoilt a sale if this share of its orders gave up. Some do in any sale with contention.
+const GAVE_UP_SHARE: f64 = 0.25;
+
+/// Pinned buyers have spoilt a sale if they cost this share of its orders.
+const PINNED_SHARE: f64 = 0.1;
 
 /// The load after the last sale. A short summary leaves out the brief tail of a load that was set to end at the sell-out, and counts
 /// its orders with the others.
@@ -39,25 +42,19 @@ pub(super) fn afterwards(result: &RunResult, is_short: bool) -> Option<String> {
     (idle_seconds > 0.0 && !parts.is_empty()).then(|| format!("{length} with nothing to sell: {}", list(parts.iter(), "and")))
 }
 
-fn has_spoilt_sale(result: &RunResult, lost: u64) -> bool {
+/// Whether a cause has cost at least a share of the orders that were not answered "sold out".
+fn has_spoilt_sale(result: &RunResult, lost: u64, share_min: f64) -> bool {
     let orders = result.load.order_counts();
     let share = lost as f64 / orders.total().saturating_sub(orders.sold_out).max(1) as f64;
-    result.is_sale() && share >= SPOILT_SHARE
+    result.is_sale() && share >= share_min
 }
 
 pub(super) fn conflicts(result: &RunResult) -> Option<String> {
     let gave_up = result.load.order_counts().gave_up;
-    if !has_spoilt_sale(result, gave_up) {
+    if !has_spoilt_sale(result, gave_up, GAVE_UP_SHARE) {
         return None;
     }
-    let cause = match result.load.attempts {
-        Some(attempts) if attempts.failed_compares >= gave_up => {
-            let share = percent(attempts.failed_compares as f64 / attempts.all() as f64);
-            format!("after conflicts with other buyers, which failed {share} of the transactions")
-        }
-        _ => "waiting for other buyers".to_owned(),
-    };
-    Some(format!("{} gave up {cause}; compare other strategies with --strategy", counted(gave_up, "order")))
+    Some(format!("{} gave up after conflicts with other buyers; try another --strategy", counted(gave_up, "order")))
 }
 
 /// The failures at members that a fault had hit, if the buyers could not leave those members.
@@ -73,7 +70,7 @@ pub(super) fn pinned(result: &RunResult) -> Option<String> {
     };
     let groups = || result.load.failures.iter().filter(is_at_hit_member);
     let failed: u64 = groups().map(|group| group.operations).sum();
-    if !has_spoilt_sale(result, failed) {
+    if !has_spoilt_sale(result, failed, PINNED_SHARE) {
         return None;
     }
     // A client with failover leaves a member that is down, but not one that merely stops responding.
