@@ -44,7 +44,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 37] = [
+const KINDS: [&str; 38] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -82,6 +82,7 @@ const KINDS: [&str; 37] = [
     "paused",
     "connecting",
     "protocol",
+    "interrupted",
 ];
 
 pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
