@@ -14,6 +14,7 @@ use ticketcd_report::is_plain_name;
 use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting, best_two, render};
 use ticketcd_report::numbers::count;
 
+use super::ending::record_failure;
 use super::output::Judged;
 use super::recorded::{self, Consent};
 use super::run_flags::RunFlags;
@@ -57,6 +58,7 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
     for sentence in variants.iter().flat_map(|variant| variant.scenario.advice()).unique() {
         note_wrapped(&format!("note: {sentence}"));
     }
+    super::run::warn_of(variants.iter().flat_map(|variant| variant.scenario.warnings(&crate::scenario::RunKind::Workload)));
     // A varied fault may be one that the cluster does not allow, which must not come to light only when it is that variant's turn.
     for variant in variants.iter().filter(|_| !flags.vary.is_empty()) {
         crate::run::dry_run(flags.options(variant.scenario.clone(), seed)).await?;
@@ -207,7 +209,7 @@ pub(super) async fn run_matrix(
     let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
     // Reasons quote what an etcd wrote.
     let escaped = shown(&completed.matrix)?;
-    print_as(judged.json, &completed.matrix, |_, screen| render(&escaped, screen))?;
+    print_as(judged.json, &completed.matrix, |_, screen| render(&escaped, screen)).inspect_err(record_failure(&completed.directory))?;
     if let Some(best) = best_two(&escaped) {
         let is_refused = |row: &MatrixRow| row.disturbed_share.is_some() || row.was_slowed || row.figures.is_empty();
         // The answer has said what is wrong with such runs, and a command that we suggest must work.

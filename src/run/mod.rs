@@ -10,6 +10,7 @@ mod conduct;
 mod context;
 mod control_plane;
 pub mod directory;
+mod disruptions;
 mod drain_and_audit;
 mod dry_run;
 mod exec;
@@ -281,14 +282,18 @@ async fn evaluate(recorded: Recorded, page: Option<Page>, is_quiet: bool) -> Res
     if let (Some(page), Ok(result)) = (&page, &judged) {
         page.conclude(result);
     }
+    // The failure may well be that nothing can be written.
+    let record_failure = |failure: &RunError| drop(ticketcd_report::conclusion::ending::Ending::aborted(failure).record(&path));
     if let Err(failure) = conducted {
         // A violation takes precedence over a later failure of the run, so in that case the failure is only logged.
         let is_violation = judged.as_ref().is_ok_and(|result| result.verdict == ticketcd_report::RunVerdict::Violation);
         if !is_violation {
+            record_failure(&failure);
             return Err(failure);
         }
         tracing::error!("{failure}");
     }
-    let result = judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", path.display())))?;
+    let result =
+        judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", path.display()))).inspect_err(record_failure)?;
     Ok(Finished { result, directory: path })
 }

@@ -110,6 +110,7 @@ const LIBRARY: &[Embedded] = embed!(
         "concert",
         "hard-concert",
         "rush",
+        "sale",
         "ci-gate",
         "flash-sale",
         "box-office",

@@ -66,7 +66,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     if lesson.rounds.is_empty() {
         return args.live.show(async |page| teach(&scenario, &lesson, &args, page).await).await;
     }
-    let classroom = Classroom::new(scenario.dataset.stock.max);
+    let classroom = Classroom::new(scenario.dataset.stock_range().max);
     let rounds = rounds::load_all(name, &lesson, &args)?;
     args.live.show_to(Some(classroom.clone()), async |page| rounds::teach(&rounds, &lesson, &args, &classroom, page).await).await
 }
@@ -89,6 +89,7 @@ fn prolonging(scenario: &Scenario, duration: Span) -> Vec<Override> {
         let (stock, factor) = (scenario.dataset.stock, duration.0.div_duration_f64(scenario.load.duration.0).max(1.0));
         let grown = |key, tickets: u32| Override::new(key, ((f64::from(tickets) * factor) as u32).min(STOCK_MAX));
         overrides.extend([grown("dataset.stock.min", stock.min), grown("dataset.stock.max", stock.max)]);
+        overrides.extend(scenario.dataset.tickets.map(|tickets| grown("dataset.tickets", tickets)));
     }
     overrides
 }
@@ -121,13 +122,16 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<P
     let difference = unmet(&expected, result.verdict, &result.checks);
     print(&drawing::draw(&finished.directory, &result, check, screen))?;
     let last_line = summary::last_line(&result, &finished.directory, screen);
+    // With --duration, Ctrl-C is the usual way to end a lesson.
+    let was_cut_short = result.interrupted && (args.duration.is_none() || difference.is_some());
+    if !was_cut_short {
+        super::ending::record_expectation(&expected, &result, &finished.directory);
+    }
     if let Some(difference) = difference.as_ref().filter(|_| !result.interrupted) {
         warn(&format!("This run did not show the answer ({difference}). Try again with --seed {}", args.seed + 1), screen)?;
         print(&format!("{last_line}\n"))?;
         return Ok((Exit::UNEXPECTED, finished.directory));
     }
-    // With --duration, Ctrl-C is the usual way to end a lesson.
-    let was_cut_short = result.interrupted && (args.duration.is_none() || difference.is_some());
     if was_cut_short {
         warn(CUT_SHORT, screen)?;
     }
