@@ -120,6 +120,18 @@ pub fn parse(origin: &str, text: &str) -> Result<Scenario, ScenarioError> {
     overrides::load(&Source::new(origin, text), &[], |_| {})
 }
 
+/// The scenario that a run has recorded. A run from before `load.exact_shares` existed did not hold its purchases back.
+///
+/// # Errors
+/// As for [`parse`].
+pub(crate) fn parse_recorded(origin: &str, text: &str) -> Result<Scenario, ScenarioError> {
+    let mut scenario = parse(origin, text)?;
+    if Source::new(origin, text).written("load.exact_shares").is_none() {
+        scenario.load.exact_shares = false;
+    }
+    Ok(scenario)
+}
+
 /// The scenarios of the canaries, read once. A test shows that all of them are valid.
 pub fn canaries() -> &'static [Scenario] {
     static READ: LazyLock<Vec<Scenario>> = LazyLock::new(|| CANARIES.iter().flat_map(|file| parse(file.name, file.text)).collect());

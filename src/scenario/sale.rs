@@ -121,7 +121,7 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
 
 #[cfg(test)]
 mod tests {
-    use crate::scenario::{Scenario, load};
+    use crate::scenario::{Scenario, load, parse_recorded};
 
     fn with(name: &str, settings: &[&str]) -> Result<Scenario, String> {
         load(name, &settings.iter().map(ToString::to_string).collect::<Vec<_>>()).map_err(|error| error.to_string())
@@ -141,6 +141,15 @@ mod tests {
             assert_eq!(extras(&[&existing[..], &["load.housekeeping.compact_every=5s"]].concat()), (false, true, 3));
             assert!(with(name, &["cluster.backend=docker", "cluster.record_protocol=true"]).unwrap_err().contains("\"local\" only"));
         }
+    }
+
+    #[test]
+    fn a_recorded_sale_has_exact_shares_only_if_its_run_had_them() {
+        let is_exact = |text: &str| parse_recorded("recorded", text).unwrap().load.exact_shares;
+        let recorded = with("sale", &[]).unwrap().to_toml();
+        assert!(is_exact(&recorded));
+        assert!(!is_exact(&recorded.replace("exact_shares = true\n", "")));
+        assert!(!is_exact(&with("concert", &[]).unwrap().to_toml()));
     }
 
     #[test]

@@ -57,8 +57,7 @@ pub struct Load {
     pub ends_sold_out: bool,
     /// Hold purchases back so that a fault with `when.event.sold` comes at its share, however large the crowd is. With `false`, the fault
     /// meets every buyer's transaction in flight, but can miss its share by as many tickets as those transactions claim.
-    #[serde(skip_serializing_if = "Clone::clone")]
-    #[schemars(extend("default" = true))]
+    // Always written, because a recorded scenario without this key is from before exact shares.
     pub exact_shares: bool,
     /// How long the load runs before the measurement window starts. It ends early if it could sell more than a tenth of the tickets. A web
     /// shop, and a load that waits for the sale, have no warm-up by default.

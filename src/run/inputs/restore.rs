@@ -70,7 +70,7 @@ impl Restorer {
         let (bytes, inputs) = (read_scenario(directory)?, Inputs::read(directory)?);
         let path = directory.join("scenario.toml");
         let decoded = text::decode(&bytes).map_err(|error| RunFileError::Io { path: path.clone(), error })?;
-        let mut scenario = scenario::parse(&path.display().to_string(), &String::from_utf8_lossy(&decoded))?;
+        let mut scenario = scenario::parse_recorded(&path.display().to_string(), &String::from_utf8_lossy(&decoded))?;
         let is_own = inputs.is_own(&bytes) || earlier_run::is_own(directory, info, &scenario);
         let run = Recording { directory, inputs, is_own };
         // Snapshots are kept apart because they need no consent. Otherwise a saved snapshot could be run as a script with the same name.
