@@ -106,6 +106,7 @@ pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl Fn
     };
     let mut scenario = overrides::load(&source, overrides, adjust)?.with_catalogue_read(name_or_path, overrides)?;
     sale::refuse_rival_flags(overrides)?;
+    sale::announce_replaced_stock(&source, &scenario);
     if !source.is_users_own() {
         scenario.fit_to_crowd(&source, overrides);
     }
@@ -220,7 +221,14 @@ impl Scenario {
 
     /// The whole scenario as TOML, with what was left to defaults written out. Reading it gives the same scenario.
     pub fn to_toml(&self) -> String {
-        in_toml(toml::to_string_pretty(self))
+        let text = in_toml(toml::to_string_pretty(self));
+        if self.dataset.tickets.is_none() {
+            return text;
+        }
+        // `tickets` replaces `stock`, so editing a saved `stock` would have no effect. Serde cannot skip one field because of another, and
+        // a `toml::Table` would lose the order of the keys.
+        let stock = self.dataset.stock;
+        text.replacen(&format!("\n[dataset.stock]\nmin = {}\nmax = {}\n", stock.min, stock.max), "", 1)
     }
 }
 

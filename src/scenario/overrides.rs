@@ -6,6 +6,7 @@ use std::fmt;
 use itertools::Itertools;
 use ticketcd_base::printable::shell;
 use ticketcd_base::settings::problem::Problem;
+use ticketcd_base::settings::types::Dataset;
 use ticketcd_base::terminal::announce_once;
 use toml::de::DeTable;
 use toml::{Table, Value};
@@ -358,6 +359,10 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     }
     adjust(&mut scenario);
     validate(&scenario).map_err(|problem| explain(problem, &scenario, source, overrides))?;
+    // A replaced stock is not saved, and the saved scenario must be read back the same.
+    if scenario.dataset.tickets.is_some() {
+        scenario.dataset.stock = Dataset::default().stock;
+    }
     announce_side_effects(source, &original, &scenario, overrides);
     // A lesson's rounds change the strategy on purpose.
     if !scenario.has_rounds() {

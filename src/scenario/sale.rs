@@ -3,6 +3,7 @@
 use std::mem::take;
 
 use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::terminal::announce_once;
 use ticketcd_history::fault::InstanceRole;
 use ticketcd_history::run_info::RequestKind;
 use ticketcd_load::table::Workload;
@@ -97,6 +98,16 @@ pub(super) fn refuse_rival_flags(overrides: &[Override]) -> Result<(), ScenarioE
     Err(ScenarioError::new(format!("{tickets} and {stock} both set the number of tickets")).help(Some(help.to_owned())))
 }
 
+/// Tells the user if `tickets` replaces the `stock` in their file. This is not an error, because earlier runs saved both keys.
+pub(super) fn announce_replaced_stock(source: &Source, scenario: &Scenario) {
+    if let Some(tickets) = scenario.dataset.tickets
+        && source.is_users_own()
+        && source.written("dataset.stock").is_some()
+    {
+        announce_once(&format!("note: the scenario's dataset.stock does not apply, because dataset.tickets = {tickets} replaces it"));
+    }
+}
+
 /// Whether the run can count the tickets that it waits for, from the first one on.
 pub(super) fn check(scenario: &Scenario) -> Checked {
     let (load, waiting) = (&scenario.load, scenario.faults.iter().position(ScheduledFault::waits_for_sale));
@@ -150,6 +161,14 @@ mod tests {
         assert!(is_exact(&recorded));
         assert!(!is_exact(&recorded.replace("exact_shares = true\n", "")));
         assert!(!is_exact(&with("concert", &[]).unwrap().to_toml()));
+    }
+
+    #[test]
+    fn a_stock_that_the_total_replaces_is_not_saved() {
+        let scenario = with("quickstart", &["dataset.tickets=600"]).unwrap();
+        assert!(!scenario.to_toml().contains("[dataset.stock]"));
+        assert_eq!(scenario.reparsed("saved").unwrap().dataset, scenario.dataset);
+        assert!(with("quickstart", &[]).unwrap().to_toml().contains("[dataset.stock]"));
     }
 
     #[test]

@@ -178,3 +178,11 @@ fn the_plan_lists_every_etcd_flag_that_applies() {
     output.expect_code(0).expect_unwrapped("--max-wals=20 --flag-number-20=1 --snapshot-count=10000");
     assert!(!output.stdout.contains("--snapshot-count=200") && !output.stdout.contains("--max-wals=19"), "{output}");
 }
+
+#[test]
+fn a_stock_that_the_total_replaces_is_announced() {
+    let note = "dataset.stock does not apply";
+    dry_run_with("[dataset]\ntickets = 500\nstock = 7", "run mine.toml").expect_code(0).expect_stderr(note);
+    dry_run_with("dataset.stock = 7", "run mine.toml --tickets 500").expect_code(0).expect_stderr(note);
+    assert!(!dry_run_with("dataset.tickets = 500", "run mine.toml").stderr.contains(note));
+}

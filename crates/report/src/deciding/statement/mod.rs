@@ -190,8 +190,8 @@ impl fmt::Display for Statement<'_> {
             Self::NothingSold(load) => {
                 let orders = [load.order_counts().unsold(), nonzero_counts(&[(load.sold, "sold later")])].concat().join(", ");
                 let orders = if orders.is_empty() { "no order was placed" } else { &orders };
-                let remedy =
-                    "Use a longer load.duration, more stock (dataset.stock, or a catalogue's quantities) or fewer buyers (load.buyers)";
+                let remedy = "Use a longer load.duration, more stock (dataset.tickets, dataset.stock, or a catalogue's quantities) or \
+                              fewer buyers (load.buyers)";
                 write!(out, "Nothing was sold in the measurement window ({orders}), so the run did not test selling. {remedy}.")
             }
             Self::MostShed { shed, offered, has_faults, operations_per_second } => write!(

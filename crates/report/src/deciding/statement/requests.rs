@@ -133,8 +133,8 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
         }
         (Subject::Capacity, _) => write!(
             out,
-            "The search did not measure how much the cluster can sell: {gap}. Use more stock (dataset.stock, or a catalogue's quantities), \
-             and spread the orders over more events."
+            "The search did not measure how much the cluster can sell: {gap}. Use more stock (dataset.tickets, dataset.stock, or a \
+             catalogue's quantities), and spread the orders over more events."
         ),
         (Subject::Load(_), Gap::Stalled) => write!(out, "The sale did not sell out: {gap}. --verbose shows why its orders failed."),
         (Subject::Objective(_) | Subject::Load(_), _) => write!(out, "{gap}"),
