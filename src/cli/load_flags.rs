@@ -70,6 +70,10 @@ pub(super) struct LoadFlags {
 }
 
 impl LoadFlags {
+    pub(super) fn has_fault_flags(&self) -> bool {
+        !self.fault.is_empty()
+    }
+
     /// The keys that these flags set in a run with this seed. A shorthand wins over `--set` for its own key.
     pub(super) fn overrides(&self, seed: u64, is_for_program: bool) -> Result<Vec<Override>, ScenarioError> {
         let rate = self.rate.as_ref().map(|typed| {

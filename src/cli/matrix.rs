@@ -126,8 +126,12 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
     }
     let mut variants: Vec<Variant> = Vec::new();
     let mut noted = Vec::new();
+    let mut first: Option<Scenario> = None;
     for (variation, etcd, strategy) in iproduct!(&variations, either(&flags.etcd), either(&flags.strategy)) {
         let mut scenario = flags.load(name, strategy, etcd, variation)?;
+        if flags.shares_fault_flags() {
+            check_same_faults(first.get_or_insert_with(|| scenario.clone()), &scenario)?;
+        }
         let lines = flags.fit(&mut scenario)?;
         // Nearly always every run gets the same: that is noted once.
         if noted != lines {
@@ -156,6 +160,16 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
         variants.iter_mut().for_each(|variant| fix_leader(&mut variant.scenario));
     }
     Ok(variants)
+}
+
+/// What `--fault` means depends on the rest of the scenario, so it can differ between variants, which could then not be compared.
+fn check_same_faults(first: &Scenario, other: &Scenario) -> Result<(), Failure> {
+    if first.faults == other.faults && first.random_faults == other.random_faults {
+        return Ok(());
+    }
+    let message = "--fault would give the variants different faults, so their results could not be compared; write out each fault and say \
+                   when it comes, as in --fault 'kill leader at 2s', or 'kill leader at 50%' in a sale";
+    Err(Failure::Usage(message.to_owned()))
 }
 
 /// A client of the leader saves a round trip, and a fault on a named member may or may not hit the leader. Left to the election, either

@@ -296,6 +296,11 @@ impl RunFlags {
         }
     }
 
+    /// Whether all variants are meant to get the same faults from `--fault`.
+    pub(super) fn shares_fault_flags(&self) -> bool {
+        self.changes.load.has_fault_flags() && !self.vary.varies("fault") && !self.vary.varies("random_faults")
+    }
+
     /// How many runs these flags ask for. A mistake in `--vary` is reported when the variants are loaded.
     pub(super) fn run_count(&self) -> usize {
         let variations = self.vary.variations().map_or(1, |variations| variations.len());

@@ -186,3 +186,15 @@ fn a_stock_that_the_total_replaces_is_announced() {
     dry_run_with("dataset.stock = 7", "run mine.toml --tickets 500").expect_code(0).expect_stderr(note);
     assert!(!dry_run_with("dataset.tickets = 500", "run mine.toml").stderr.contains(note));
 }
+
+#[test]
+fn the_variants_of_a_comparison_must_get_the_same_faults() {
+    let refusal = "different faults";
+    // Only the faster strategy is likely to sell out in this time.
+    let timed = "load.duration = '10s'\ndataset = { events = 1, ticket_types = 1, tickets = 2000 }";
+    let compared = "run mine.toml --strategy optimistic,seats";
+    dry_run_with(timed, &format!("{compared} --fault 'kill leader'")).expect_code(64).expect_unwrapped(refusal);
+    dry_run_with(timed, &format!("{compared} --fault 'kill leader at 50%'")).expect_code(0);
+    dry_run("run kv --fault random --vary members=1,3").expect_code(64).expect_unwrapped(refusal);
+    dry_run("run kv --fault random --vary members=3,5").expect_code(0);
+}
