@@ -5,12 +5,13 @@ use std::time::Duration;
 use itertools::Itertools as _;
 use ticketcd_base::settings::limits::EVENTS_MAX;
 use ticketcd_base::settings::types::Popularity;
+use ticketcd_base::settings::units::Target;
 use ticketcd_history::fault::Miss;
 use ticketcd_history::names::StrategyName;
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_model::Keyspace;
 use ticketcd_report::numbers::{count, counted};
-use ticketcd_testbed::fault::{Plan, PlannedFault};
+use ticketcd_testbed::fault::{Aim, Plan, PlannedFault};
 
 use super::run_time::CALIBRATION_SECONDS;
 use super::types::ScheduledFault;
@@ -134,20 +135,46 @@ impl Scenario {
         })
     }
 
+    /// Whether the sale is likely to stop for as long as this fault lasts.
+    fn takes_quorum(&self, fault: &PlannedFault) -> bool {
+        match fault.inject.aim() {
+            Aim::Down(target)
+            | Aim::Alone(target)
+            | Aim::Unwell(target)
+            | Aim::Isolate(target)
+            | Aim::PeersOf(target)
+            | Aim::ClientsOf(target) => {
+                let lost = target.named().len().max(1);
+                matches!(target, Target::Majority | Target::All) || 2 * lost >= usize::from(self.cluster.members)
+            }
+            Aim::Split(_) | Aim::Cluster | Aim::Survivor(_) => true,
+            Aim::Serving(_) | Aim::OneWay { .. } | Aim::Between(..) | Aim::Instances(_) => false,
+        }
+    }
+
+    /// How long the sale may stand still because of this fault.
+    fn standstill(&self, fault: &PlannedFault) -> Duration {
+        if self.takes_quorum(fault) {
+            return fault.inject.lasts();
+        }
+        // Raft waits for up to twice the election timeout before it elects another leader.
+        let election = self.cluster.effective_election_timeout().0.saturating_mul(2);
+        fault.inject.lasts().min(election)
+    }
+
     fn faults_after_sale(&self, plan: &Plan) -> Option<String> {
         let selling = Duration::try_from_secs_f64(self.seconds_to_sell_out(self.load.offered_rate())).ok()?;
-        // The sale may stand still during each fault that meets it.
         let waits_for_sale = |fault: &PlannedFault| fault.when.as_ref().is_some_and(|trigger| trigger.sold().is_some());
         let mut end = plan
             .faults
             .iter()
             .filter(|fault| waits_for_sale(fault))
-            .map(|fault| fault.inject.lasts())
+            .map(|fault| self.standstill(fault))
             .fold(selling, Duration::saturating_add);
         let mut late = Vec::new();
         for (number, fault) in (1..).zip(&plan.faults).filter(|(_, fault)| !waits_for_sale(fault)) {
             if fault.due <= end {
-                end = end.saturating_add(fault.inject.lasts());
+                end = end.saturating_add(self.standstill(fault));
             } else if fault.miss != Miss::Allowed {
                 late.push(format!("fault {number} at {}", time(fault.due)));
             }

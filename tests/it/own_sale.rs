@@ -198,3 +198,10 @@ fn the_variants_of_a_comparison_must_get_the_same_faults() {
     dry_run("run kv --fault random --vary members=1,3").expect_code(64).expect_unwrapped(refusal);
     dry_run("run kv --fault random --vary members=3,5").expect_code(0);
 }
+
+#[test]
+fn only_a_fault_that_takes_the_quorum_stops_the_sale_for_its_whole_length() {
+    let after = |target: &str| dry_run(&format!("run sale --fault 'kill {target} at 0s for 20s' --fault 'pause leader at 15s'"));
+    after("follower").expect_code(0).expect_unwrapped("before fault 2 at 15 s");
+    assert!(!after("majority").expect_code(0).text().contains("probably be over"));
+}
