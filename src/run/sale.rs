@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ticketcd_base::settings::units::{Share, Span};
+use ticketcd_base::settings::units::Share;
 use ticketcd_client::gate::{GatedFault, SaleGate};
 use ticketcd_client::record::losses::Lost;
 use ticketcd_client::record::{Reader, RunState};
@@ -15,14 +15,10 @@ use ticketcd_judge::shop::changes::{ShopChange, ShopChanges};
 use ticketcd_model::records::Purchase;
 use ticketcd_testbed::fault::{Healing, Injection, Instances, OnInstances, Pending, Plan};
 
-use crate::scenario::Scenario;
+use crate::scenario::{HOLD_MAX, Scenario};
 
 /// Drivers cannot keep the last seats back for a fault, and thousands of their claims are in flight. A later fault would miss the sale.
 const LATEST_WITH_DRIVERS: Share = Share::percent(98);
-
-/// How long purchases wait for a fault, besides the planned length of a fault that it follows. It allows for a few elections, or for a
-/// member's restart.
-const HOLD_MAX: Span = Span::seconds(10);
 
 /// The gate of a scenario whose times are scaled by `time_factor`. `None` if nothing waits for the sale.
 pub(super) fn gate(scenario: &Scenario, plan: &Plan, time_factor: f64) -> Option<Arc<SaleGate>> {

@@ -15,7 +15,7 @@ use ticketcd_testbed::fault::{Aim, Plan, PlannedFault};
 
 use super::run_time::CALIBRATION_SECONDS;
 use super::types::ScheduledFault;
-use super::{ASSUMED_RATE, RunKind, Scenario, time};
+use super::{ASSUMED_RATE, HOLD_MAX, RunKind, Scenario, time};
 
 /// The orders per second that a small machine sells if buyers don't get in each other's way.
 const SALES_PER_SECOND: f64 = 1_000.0;
@@ -37,7 +37,9 @@ impl Scenario {
         }
         // Random faults are left out of the plan, so the seed does not matter.
         let plan = Plan::generate(&self.faults, None, self.load.duration, 0);
-        [self.sold_out_by_calibration(), self.faults_after_sale(&plan), self.share_out_of_reach(&plan)].into_iter().flatten().collect()
+        let warnings =
+            [self.sold_out_by_calibration(), self.faults_after_sale(&plan), self.share_out_of_reach(&plan), self.blocked_share(&plan)];
+        warnings.into_iter().flatten().collect()
     }
 
     /// Says why the faults that wait for the sale can miss their shares, if they can.
@@ -188,6 +190,34 @@ impl Scenario {
              it a share of the sale, as in --fault 'kill leader at 50%' or when.event.sold = \"50%\", or sell more tickets (--tickets).",
             time(Duration::from_secs_f64(end.as_secs_f64().ceil()).min(self.load.duration.0))
         ))
+    }
+
+    /// Warns of a fault that has to wait for an earlier one for longer than the sale waits at its share.
+    fn blocked_share(&self, plan: &Plan) -> Option<String> {
+        let selling = Duration::try_from_secs_f64(self.seconds_to_sell_out(self.load.offered_rate())).ok()?;
+        let longest_wait = selling.saturating_add(HOLD_MAX.0);
+        let in_order = plan.sale_points().sorted_by_key(|(_, share)| *share).collect_vec();
+        for (position, (index, share)) in in_order.iter().enumerate() {
+            let fault = &plan.faults[*index as usize];
+            // For a fault that follows another, the sale also waits for the length of that one.
+            if fault.follows.is_some() || fault.miss == Miss::Allowed {
+                continue;
+            }
+            for (earlier_index, _) in &in_order[..position] {
+                let earlier = &plan.faults[*earlier_index as usize];
+                if fault.cannot_overlap(earlier) && earlier.inject.lasts() > longest_wait && !self.takes_quorum(earlier) {
+                    return Some(format!(
+                        "Fault {} will probably miss the sale. It has to wait for fault {}, which lasts {}, but the sale waits at {share} \
+                         for at most {}. Shorten the earlier fault, or choose another target.",
+                        index + 1,
+                        earlier_index + 1,
+                        time(earlier.inject.lasts()),
+                        time(HOLD_MAX.0)
+                    ));
+                }
+            }
+        }
+        None
     }
 
     fn share_out_of_reach(&self, plan: &Plan) -> Option<String> {

@@ -65,6 +65,7 @@ pub(crate) use plan::time;
 pub use program::RunKind;
 pub use reference::reference;
 pub(crate) use run_time::RunTime;
+pub(crate) use sale::HOLD_MAX;
 pub use source::{Source, lesson_names, similar_file};
 pub use suggestions::key_called;
 pub use types::Scenario;

@@ -3,6 +3,7 @@
 use std::mem::take;
 
 use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::announce_once;
 use ticketcd_history::fault::InstanceRole;
 use ticketcd_history::run_info::RequestKind;
@@ -13,6 +14,10 @@ use ticketcd_testbed::testbed::Backend;
 use super::implied::is_chosen_by_user;
 use super::types::ScheduledFault;
 use super::{Override, Scenario, ScenarioError, Source};
+
+/// How long purchases wait for a fault, besides the planned length of a fault that it follows. It allows for a few elections, or for a
+/// member's restart.
+pub(crate) const HOLD_MAX: Span = Span::seconds(10);
 
 impl Scenario {
     /// Whether a fault or the end of the load waits for tickets to be sold.

@@ -205,3 +205,12 @@ fn only_a_fault_that_takes_the_quorum_stops_the_sale_for_its_whole_length() {
     after("follower").expect_code(0).expect_unwrapped("before fault 2 at 15 s");
     assert!(!after("majority").expect_code(0).text().contains("probably be over"));
 }
+
+#[test]
+fn the_dry_run_warns_of_a_fault_that_waits_for_its_target_longer_than_the_sale_does() {
+    let before_kill = |earlier: &str| dry_run(&format!("run sale --fault '{earlier}' --fault 'kill m1 at 50%'"));
+    before_kill("kill m1 at 25% for 30s").expect_code(0).expect_unwrapped("Fault 2 will probably miss the sale");
+    for earlier in ["kill m1 at 25% for 3s", "kill m2 at 25% for 30s"] {
+        assert!(!before_kill(earlier).expect_code(0).text().contains("It has to wait"), "{earlier}");
+    }
+}

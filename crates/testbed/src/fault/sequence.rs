@@ -47,6 +47,13 @@ impl Timed<'_> {
     }
 }
 
+impl PlannedFault {
+    /// Whether it cannot begin while `earlier` is active.
+    pub fn cannot_overlap(&self, earlier: &Self) -> bool {
+        self.inject.interference().waits_for(earlier.inject.interference()) || takes_target(&earlier.inject, &self.inject)
+    }
+}
+
 /// Whether `earlier` keeps a member down that `later` needs.
 fn takes_target(earlier: &Inject, later: &Inject) -> bool {
     let Aim::Down(down) = earlier.aim() else { return false };
