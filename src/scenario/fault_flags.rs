@@ -6,6 +6,7 @@ use itertools::Itertools as _;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use ticketcd_base::settings::limits::SPAN_MAX;
+use ticketcd_base::settings::problem::Problem;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::{Share, Span, Target};
 use ticketcd_base::terminal::announce_once;
@@ -50,6 +51,9 @@ pub(super) fn expand(source: &Source, name_or_path: &str, overrides: &[Override]
     let mut rest = overrides::unchecked(source, &others)?;
     rest.drop_unfitting_extras(&others);
     let sells = if flags.is_for_program { rest.program_sells() || rest.shop.is_some() } else { rest.load.is_to_sell() };
+    if !sells {
+        refuse_start_at_end(&phrases, &parsed)?;
+    }
     // A warm-up or a calibration would sell tickets before the faults can count them.
     let may_follow_sale = rest.load.warm_up.0.is_zero() || !implied::is_chosen_by_user(source, &others, "load.warm_up");
     let may_follow_sale = may_follow_sale && sells && !flags.is_for_program && !rest.load.arrivals.has_share();
@@ -65,6 +69,14 @@ pub(super) fn expand(source: &Source, name_or_path: &str, overrides: &[Override]
     };
     let keys = keys(&rest, sells, timeline, flags.seed, phrases.into_iter().zip(parsed).collect());
     Ok([&overrides[..position], &keys, &overrides[position + 1..]].concat())
+}
+
+/// Refuses `at 100%` of a load's time, which is the end of the load however long that is.
+fn refuse_start_at_end(phrases: &[Phrase], parsed: &[Option<Fault>]) -> Result<(), ScenarioError> {
+    let at_end = Some(Start::Share(Share::percent(100)));
+    let Some(index) = parsed.iter().position(|fault| fault.as_ref().is_some_and(|fault| fault.start == at_end)) else { return Ok(()) };
+    let problem = Problem::new(format!("fault.{index}.at"), "this load sells nothing, so 100% is the moment at which it ends");
+    Err(phrases[index].locate(problem.help("choose a smaller share")))
 }
 
 fn keys(rest: &Scenario, sells: bool, timeline: Timeline, seed: u64, parsed: Vec<(Phrase, Option<Fault>)>) -> Vec<Override> {

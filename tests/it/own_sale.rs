@@ -214,3 +214,8 @@ fn the_dry_run_warns_of_a_fault_that_waits_for_its_target_longer_than_the_sale_d
         assert!(!before_kill(earlier).expect_code(0).text().contains("It has to wait"), "{earlier}");
     }
 }
+
+#[test]
+fn a_fault_at_the_very_end_of_a_timed_load_needs_a_smaller_share() {
+    dry_run("run kv --fault 'kill leader at 100%'").expect_code(64).expect_text("--fault:1:16\n").expect_text("choose a smaller share");
+}
