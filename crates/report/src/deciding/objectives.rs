@@ -2,6 +2,7 @@
 
 use ticketcd_base::settings::metric::{Metric, Timed, Unit};
 use ticketcd_base::settings::types::Objective;
+use ticketcd_history::annotation::Purpose;
 
 use crate::deciding::account::share_of_load;
 use crate::deciding::statement::objectives::{Judged, Void, interrupted};
@@ -52,8 +53,9 @@ pub(crate) fn judge_for(
         let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
         let judged = unless_within_clock_error(judge_one(objective, &measured, statistics.was_slowed(), untested), objective, statistics);
         let judged = unless_writes_were_delayed(judged, statistics);
+        let judged = unless_purchases_were_held(judged, objective, statistics);
         // A stop cuts an outage short just past its bound, so the breach always looks like a narrow miss.
-        unless_interrupted(with_breach(judged, breach), statistics)
+        unless_interrupted(with_breach(judged, breach), objective, statistics)
     };
     // A load that a missed objective has stopped is as long as the user wanted it to be.
     let is_aborted = objectives.iter().any(|objective| objective.abort && judge(objective, false).outcome == ObjectiveOutcome::Missed);
@@ -91,26 +93,68 @@ fn unless_writes_were_delayed(result: ObjectiveResult, statistics: &Statistics) 
     ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
 }
 
-/// Makes an objective unknown if a frozen or lost driver, and not etcd, may have decided it.
-fn unless_interrupted(result: ObjectiveResult, statistics: &Statistics) -> ObjectiveResult {
+/// The time for which ticketcd holds purchases for a fault adds to their latency and lowers their rate, through no fault of etcd.
+fn unless_purchases_were_held(result: ObjectiveResult, objective: &Objective, statistics: &Statistics) -> ObjectiveResult {
+    let timeline = &statistics.timeline;
+    let held_seconds: f64 = timeline.faults.iter().filter_map(|fault| fault.described.held_seconds).sum();
+    if held_seconds == 0.0 || result.outcome != ObjectiveOutcome::Missed {
+        return result;
+    }
+    let (Ok(metric), Some(value)) = (objective.metric.parse(), result.measured) else { return result };
+    let without_holds = match metric {
+        Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. }
+            if matches!(operation, Timed::SoldPurchase | Timed::All(Purpose::Purchase)) =>
+        {
+            (value - held_seconds * 1_000.0).max(0.0)
+        }
+        Metric::PurchasesPerSecond | Metric::OperationsPerSecond => {
+            let Some(window) = timeline.windows().into_iter().find(|window| window.name == result.phase) else { return result };
+            let seconds = window.until_sold_out().seconds();
+            value * seconds / (seconds - held_seconds).max(f64::EPSILON)
+        }
+        _ => return result,
+    };
+    if judge_one(objective, &Ok(Figure::exact(without_holds, result.unit)), false, None).outcome == ObjectiveOutcome::Missed {
+        return result;
+    }
+    let held = milliseconds(held_seconds * 1_000.0);
+    let sentence = format!("{}, but ticketcd held purchases for up to {held} to place its faults", result.sentence);
+    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
+}
+
+/// Makes an objective unknown if a frozen or lost process of ticketcd, and not etcd, may have decided it.
+fn unless_interrupted(result: ObjectiveResult, objective: &Objective, statistics: &Statistics) -> ObjectiveResult {
     let Statistics { timeline, resources, .. } = statistics;
     let window = timeline.windows().into_iter().find(|window| window.name == result.phase);
     let Some((window, metric)) = window.zip(result.metric.parse::<Metric>().ok()) else { return result };
+    let is_latency = matches!(metric, Metric::Latency { .. } | Metric::SlowestMember { .. });
+    let describes_sale = is_latency || matches!(metric.unit(), Unit::PerSecond | Unit::Share);
+    let window = if describes_sale && !window.is_sold_out(window.from) { window.until_sold_out() } else { window };
     let interruptions = resources.drivers.interruptions(&window);
     let Some(longest) = interruptions.first() else { return result };
-    let share_min = match (result.outcome, metric) {
+
+    // By how much the figure meets or misses its bound.
+    let limit = objective.below.or(objective.above).and_then(|bound| metric.unit().of(bound));
+    let margin = result.measured.zip(limit).map_or(0.0, |(measured, limit)| (measured - limit).abs());
+    let enough_to_lighten_load = INTERRUPTED_SHARE_MAX * window.seconds();
+    let deciding_seconds = match (result.outcome, metric) {
         (ObjectiveOutcome::Unknown, _) => return result,
+        // Nobody knows whether an outage went on during a pause.
+        (ObjectiveOutcome::Met, Metric::Outage(_) | Metric::LeaderOutage) => enough_to_lighten_load.min(margin / 1_000.0),
         // A pause only adds to a latency, but a long one lightens the load.
-        (ObjectiveOutcome::Met, _) => INTERRUPTED_SHARE_MAX,
+        (ObjectiveOutcome::Met, _) => enough_to_lighten_load,
         // The members report these themselves, and a lighter load does not make them worse.
         (_, Metric::Members(_)) => return result,
         (_, Metric::Latency { statistic, .. } | Metric::SlowestMember { statistic, .. }) => {
-            statistic.quantile().map_or(0.0, |quantile| (1.0 - quantile) * TAIL_SHARE_MAX)
+            statistic.quantile().map_or(0.0, |quantile| (1.0 - quantile) * TAIL_SHARE_MAX) * window.seconds()
         }
-        _ if metric.unit() == Unit::PerSecond => INTERRUPTED_SHARE_MAX,
+        // A long pause can also cause an election, because the members' links pass through ticketcd.
+        (_, Metric::Outage(_) | Metric::LeaderOutage) => enough_to_lighten_load.min(margin / 1_000.0),
+        _ if metric.unit() == Unit::PerSecond => enough_to_lighten_load,
+        _ if metric.unit() == Unit::Share => margin * TAIL_SHARE_MAX * window.seconds(),
         _ => 0.0,
     };
-    if interruptions.iter().map(|interruption| interruption.seconds).sum::<f64>() < share_min * window.seconds() {
+    if interruptions.iter().map(|interruption| interruption.seconds).sum::<f64>() < deciding_seconds {
         return result;
     }
     let sentence = format!("{}, but {}", result.sentence, interrupted(longest, None));
@@ -180,7 +224,7 @@ fn compare(figure: &Figure, limit: f64, must_be_below: bool) -> ObjectiveOutcome
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose};
+    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
     use ticketcd_history::call::{CallId, Invoke};
     use ticketcd_history::driver::{DriverIndex, DriverSample, Paused};
     use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, Phase, PhaseBegan};
@@ -290,6 +334,8 @@ mod tests {
             (50, "metric = 'purchase.response.max'\nbelow = '50ms'", Unknown),
             (50, "metric = 'purchase.response.max'\nbelow = '500ms'", Met),
             (50, "metric = 'purchase.response.p50'\nbelow = '50ms'", Missed),
+            (50, "metric = 'conflict_share'\nbelow = '1%'", Missed),
+            (50, "metric = 'conflict_share'\nbelow = '19%'", Unknown),
         ] {
             let mut statistics = statistics();
             let driver = Some(DriverIndex { position: 1 });
@@ -297,6 +343,23 @@ mod tests {
             let judged = judge(&[toml::from_str(objective).unwrap()], &statistics, &[]).remove(0);
             assert_eq!(judged.outcome, expected, "{frozen_ms} ms: {judged:?}");
             assert_eq!(judged.sentence.contains("driver d2 was frozen"), expected == Unknown, "{judged:?}");
+        }
+    }
+
+    #[test]
+    fn a_hold_for_a_fault_makes_unknown_only_the_misses_that_it_can_explain() {
+        use ObjectiveOutcome::{Met, Missed, Unknown};
+        for (held_seconds, objective, expected) in [
+            (0.08, "metric = 'purchase.response.max'\nbelow = '50ms'", Unknown),
+            (0.02, "metric = 'purchase.response.max'\nbelow = '50ms'", Missed),
+            (0.08, "metric = 'purchase.response.max'\nbelow = '500ms'", Met),
+            (5.0, "metric = 'purchases_per_second'\nabove = 1", Unknown),
+            (5.0, "metric = 'purchases_per_second'\nabove = 5", Missed),
+        ] {
+            let mut statistics = statistics();
+            statistics.timeline.faults[0].described.held_seconds = Some(held_seconds);
+            let judged = judge(&[toml::from_str(objective).unwrap()], &statistics, &[]).remove(0);
+            assert_eq!(judged.outcome, expected, "{held_seconds} s: {judged:?}");
         }
     }
 

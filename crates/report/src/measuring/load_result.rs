@@ -179,7 +179,8 @@ impl LoadResult {
 
     /// Whether a driver or the coordinator was frozen or gone for long enough to change the load.
     pub(crate) fn was_interrupted_by_driver(&self) -> bool {
-        self.interruptions.iter().any(|interruption| interruption.seconds >= INTERRUPTED_SHARE_MAX * self.seconds)
+        let measured_seconds = self.sale.map_or(self.seconds, |sale| sale.counts.seconds);
+        self.interruptions.iter().any(|interruption| interruption.seconds >= INTERRUPTED_SHARE_MAX * measured_seconds)
     }
 
     /// How many orders were rejected for this cause.

@@ -24,6 +24,7 @@ pub(crate) fn measure(metric: Metric, phase: &Period, statistics: &Statistics, l
     let load = statistics.load();
     let exact = |value: f64, samples: u64| Ok(Figure::exact(value, metric.unit()).based_on(samples));
     let availability = || outages.in_window(window, timeline);
+    let sold_any_own_order = || statistics.samples.due(window.due()).any(|sample| sample.sold);
     match metric {
         Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. }
             if window.is_sold_out(window.from) && !operation.is_housekeeping() =>
@@ -31,6 +32,10 @@ pub(crate) fn measure(metric: Metric, phase: &Period, statistics: &Statistics, l
             Err(NotMeasured::SoldOut)
         }
         Metric::PurchasesPerSecond if window.is_sold_out(window.from) => Err(NotMeasured::SoldOut),
+        // The last responses to earlier orders say nothing about the rate during a fault.
+        Metric::PurchasesPerSecond if window.fault.is_some() && window.is_sold_out(window.until) && !sold_any_own_order() => {
+            Err(NotMeasured::SoldOut)
+        }
         Metric::Latency { operation, clock, statistic } => {
             Latencies { statistics, window, operation, clock }.of_cluster(statistic, latency)
         }

@@ -16,9 +16,12 @@ use crate::measuring::orders::OrderCounts;
 use crate::measuring::spool::Spool;
 use crate::measuring::windows::Window;
 
-/// Tickets may be left that no buyer asks for, such as a single one where everybody wants two. Such a sale is over if at least this many
-/// orders follow its last sale, and every one of them is answered "sold out".
+/// A few tickets may be left that no buyer asks for, such as a single one where everybody wants two. Such a sale is over if at least this
+/// many orders follow its last sale, and every one of them is answered "sold out".
 const REFUSALS_MIN: usize = 300;
+
+/// "A few" is one ticket of each type, or this percentage of the stock. A shop that refuses more must not get a better rate for that.
+const UNWANTED_PERCENT_MAX: u64 = 5;
 
 /// What the rates and shares of a sale are computed from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -81,5 +84,7 @@ pub(crate) fn sold_out(samples: &Spool<Sample>, last_confirmation: Nanos, ticket
     let later_orders =
         || samples.due(after_last_sale..Nanos::MAX).filter(|sample| sample.purpose == Purpose::Purchase && sample.order.is_some());
     let is_rest_unwanted = || later_orders().nth(REFUSALS_MIN - 1).is_some() && later_orders().all(|order| order.is_refusal());
-    (is_stock_gone || is_rest_unwanted()).then_some(after_last_sale)
+    let is_little_left = tickets
+        .is_none_or(|tickets| tickets.stock.saturating_sub(tickets.sold) <= tickets.types.max(tickets.stock * UNWANTED_PERCENT_MAX / 100));
+    (is_stock_gone || (is_little_left && is_rest_unwanted())).then_some(after_last_sale)
 }

@@ -157,6 +157,7 @@ impl Outages {
         let Some(access) = self.access_of(invoke) else { return };
         let service = &mut self.services[access as usize];
         service.in_flight += 1;
+        service.last_sent = service.last_sent.max(invoke.sent);
         if self.may_idle {
             service.record_waiting(invoke.sent);
         }
@@ -316,9 +317,10 @@ impl Outages {
         let from = self.first_sent.filter(|_| !self.may_idle).map_or(from, |first| from.max(first.min(until)));
         let waited = |gap| if self.may_idle { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
         let is_near = |gap: &Gap| gap.ended >= window.from && gap.began <= window.until;
-        // A sold-out shop has nothing to write, so a write that failed last would never be followed by one that succeeds. From then on,
-        // any success shows that the cluster is up.
-        let idle_from = timeline.sold_out.filter(|at| access == Access::Write && *at < until).map(|at| at.max(from));
+        let idle_from = match access {
+            Access::Write => self.end_of_writing(context).filter(|at| *at < until).map(|at| at.max(from)),
+            Access::Read => None,
+        };
         let all_gaps = || {
             let idle = idle_from.into_iter().flat_map(|at| self.with_quorum.gaps(at, until, disruptions));
             service.gaps(from, idle_from.unwrap_or(until), disruptions).chain(idle)
@@ -331,6 +333,14 @@ impl Outages {
         let (earlier, last) = gaps().enumerate().last()?;
         let (last, is_open) = if last.ended < until { (last, false) } else { self.follow_last_gap(last_service, last, context) };
         Some(longest_outage(gaps().take(earlier).chain([last]), is_open, window, context))
+    }
+
+    /// A sold-out shop may have nothing more to write, so a write that failed last is never followed by one that succeeds. Returns when the
+    /// cluster was first shown to be up after the sell-out and the last write. From then on, any success ends a write outage.
+    fn end_of_writing(&self, context: &Context<'_>) -> Option<Nanos> {
+        let sold_out = context.timeline.sold_out?;
+        let last_write = self.services[Access::Write as usize].last_sent;
+        self.with_quorum.first_proof_after(sold_out.max(last_write), &context.disruptions)
     }
 
     /// The shortest gap that is more than a pause between two requests. It follows from what was sent and not from what succeeded, so

@@ -76,6 +76,8 @@ pub(super) struct Service {
     /// How many ended, with any outcome, by tick.
     ended: Spool<(u64, u64)>,
     pub(super) in_flight: u64,
+    /// When the latest one was sent.
+    pub(super) last_sent: Nanos,
     /// Whether one has failed since the last success.
     pub(super) is_failing: bool,
 }
@@ -110,6 +112,12 @@ impl Service {
     pub(super) fn served_after(&self, at: Nanos, disruptions: &Disruptions) -> Option<Nanos> {
         let next = self.served.range(at..).find(|success| disruptions.is_proof(success))?;
         (next.sent < at).then_some(next.done)
+    }
+
+    /// When the first request succeeded that was sent after a moment, and that proves the cluster to be up.
+    pub(super) fn first_proof_after(&self, at: Nanos, disruptions: &Disruptions) -> Option<Nanos> {
+        let proof = self.served.range(at..).find(|success| success.sent >= at && disruptions.is_proof(success))?;
+        Some(proof.done)
     }
 
     /// Whether the record ends with a request that failed or got no response.

@@ -4,6 +4,7 @@ use ticketcd_history::call::CallId;
 use ticketcd_history::driver::Paused;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
 use ticketcd_history::fault::{FaultTarget, Leadership, ProcessOperation, TargetRole};
+use ticketcd_history::metrics::HostSample;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Put, Range, Response, ResponseBody};
 
@@ -522,6 +523,44 @@ fn a_write_that_failed_after_the_last_sale_begins_no_outage() {
     assert_eq!(figures(&statistics, "steady").0, Some(8_000));
     statistics.timeline.sold_out = Some(2_001 * MILLISECOND);
     assert_eq!(figures(&statistics, "steady").0, Some(500));
+}
+
+#[test]
+fn writes_that_keep_failing_after_the_last_sale_are_an_outage() {
+    let mut load = Load::default();
+    load.serve(put, 10, 2_000);
+    load.serve(get, 2_010, 10_000);
+    for sent in [3_000, 5_000, 7_000] {
+        load.call(put(), (sent, sent + 5), timeout(), false);
+    }
+    let mut statistics = load.statistics();
+    statistics.timeline.sold_out = Some(2_001 * MILLISECOND);
+    let outage = figures(&statistics, "steady").0.unwrap();
+    assert!((5_000..5_100).contains(&outage), "{outage}");
+}
+
+#[test]
+fn the_sell_out_does_not_cut_an_outage_in_two() {
+    let mut load = Load::default();
+    load.serve(put, 10, 2_000);
+    load.fault(2_005, 6_000);
+    load.call(put(), (1_990, 3_200), ok(), false);
+    load.serve(get, 4_400, 10_000);
+    let mut statistics = load.statistics();
+    statistics.timeline.sold_out = Some(3_201 * MILLISECOND);
+    let outage = figures(&statistics, "steady").0.unwrap();
+    assert!((2_400..2_500).contains(&outage), "{outage}");
+}
+
+#[test]
+fn an_old_run_shows_a_pause_of_ticketcd_only_in_its_samples() {
+    let mut load = Load::default();
+    load.serve(put, 10, 1_000);
+    load.serve(put, 9_000, 10_000);
+    for (at, late_ms) in [(3_500, 0), (6_000, 1_500)] {
+        load.events.push((at, Event::Host(HostSample { at: at * MILLISECOND, own_late_us: late_ms * 1_000, ..HostSample::default() })));
+    }
+    assert_eq!(figures(&load.statistics(), "steady").0, Some(6_500));
 }
 
 fn own_pause(from_ms: u64, until_ms: u64) -> Event {

@@ -66,7 +66,7 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::Verdict(verdict) => format!("{run} has the verdict \"{}\"", verdict_word(verdict)),
         GateReason::CutShort => format!("{run} was interrupted or stopped early"),
         GateReason::Slowed => format!("ticketcd slowed {run} down to protect the cluster; repeat it with a lighter load"),
-        GateReason::DriverInterrupted => format!("a driver of {run} was lost or paused; repeat it"),
+        GateReason::DriverInterrupted => format!("a process of {run} was frozen or lost; repeat it"),
         GateReason::Disturbed => format!("{run} was disturbed by other programs; use an idle machine, or pass --force"),
         GateReason::Unsettled => format!("{run} reached no steady state; make it longer, or pass --force"),
         GateReason::RunsMissing => format!("the candidate {name} lacks some of its planned runs"),
