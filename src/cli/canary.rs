@@ -9,7 +9,7 @@ use ticketcd_base::settings::types::Canary;
 use ticketcd_base::terminal::note;
 use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug};
 use ticketcd_report::canary::{BugResult, CanaryResult, CanaryRun, Outcome, render};
-use ticketcd_report::conclusion::ending::Ending;
+use ticketcd_report::ending::Ending;
 use ticketcd_report::matrix::MatrixResult;
 use ticketcd_report::numbers::seconds;
 use ticketcd_testbed::release::EtcdBinary;

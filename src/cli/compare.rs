@@ -8,7 +8,7 @@ use clap::ValueHint;
 use ticketcd_base::printable::shell;
 use ticketcd_base::settings::metric::{Metric, UnknownMetric};
 use ticketcd_report::comparison::{self, GateRule, Mismatch};
-use ticketcd_report::conclusion::ending::Ending;
+use ticketcd_report::ending::Ending;
 
 use super::exit::CodeMeaning;
 use super::vary::full_key;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ticketcd_report::RunResult;
-use ticketcd_report::conclusion::ending::Ending;
+use ticketcd_report::ending::Ending;
 use ticketcd_report::expectation::Expectation;
 
 use super::{Failure, note_wrapped};

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, note};
-use ticketcd_report::conclusion::ending::{CommandOutcome, Ending};
+use ticketcd_report::ending::{CommandOutcome, Ending};
 use ticketcd_report::expectation::Expectation;
 use ticketcd_report::summary::Verbosity;
 use ticketcd_report::{PAGE, RunResult, markdown, summary, with_escaped_text};

@@ -283,7 +283,7 @@ async fn evaluate(recorded: Recorded, page: Option<Page>, is_quiet: bool) -> Res
         page.conclude(result);
     }
     // The failure may well be that nothing can be written.
-    let record_failure = |failure: &RunError| drop(ticketcd_report::conclusion::ending::Ending::aborted(failure).record(&path));
+    let record_failure = |failure: &RunError| drop(ticketcd_report::ending::Ending::aborted(failure).record(&path));
     if let Err(failure) = conducted {
         // A violation takes precedence over a later failure of the run, so in that case the failure is only logged.
         let is_violation = judged.as_ref().is_ok_and(|result| result.verdict == ticketcd_report::RunVerdict::Violation);

@@ -22,7 +22,7 @@ pub use measuring::{
     failure_causes, failures, figure, growth, in_flight, latency, leadership, member_figures, member_outages, member_remarks, operations,
     orders, rate_search, resources, restores, rollback, sale, series, settling, statistics, steps, upgrade, windows,
 };
-pub use rendering::{canary, comparison, drawing, export, index, matrix, matrix_page, summary, synthetic, verification_text};
+pub use rendering::{canary, comparison, drawing, ending, export, index, matrix, matrix_page, summary, synthetic, verification_text};
 // The module, and the function of the same name.
 pub use deciding::build;
 

@@ -5,7 +5,7 @@ use ticketcd_base::terminal::{Screen, Table};
 
 pub use crate::deciding::canary::*;
 use crate::numbers::counted;
-use crate::rendering::conclusion::ending::{CommandOutcome, Ending};
+use crate::rendering::ending::{CommandOutcome, Ending};
 
 /// The table of canaries, that of bugs without one, and the verdict in a last line.
 pub fn render(result: &CanaryResult, screen: Screen) -> String {

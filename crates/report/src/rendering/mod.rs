@@ -6,6 +6,8 @@ pub mod comparison;
 pub mod conclusion;
 pub(crate) mod document;
 pub mod drawing;
+pub mod ending;
+mod ending_files;
 pub(crate) mod evidence_phrases;
 pub mod export;
 pub(crate) mod facts;

@@ -66,6 +66,7 @@ pub(crate) enum Statement<'run> {
     NothingCompleted(Option<&'run LoadStopped>),
     NothingSucceeded(&'run LoadResult),
     NothingSold(&'run LoadResult),
+    InterruptedBeforeFirstSale,
     /// These two count only the operations that no fault disturbed.
     MostShed {
         shed: u64,
@@ -174,6 +175,9 @@ impl fmt::Display for Statement<'_> {
                 nonzero_counts(&[(load.all_failed(), "failed"), (load.abandoned(), "abandoned"), (load.succeeded(), "succeeded later")])
                     .join(", ")
             ),
+            Self::InterruptedBeforeFirstSale => {
+                out.write_str("The run was interrupted before anything was sold, so it did not test selling.")
+            }
             Self::NothingSold(load) if load.rejected_because(RejectionCause::ScriptFailed) > 0 => write!(
                 out,
                 "Nothing was sold in the measurement window, and the purchase script failed on {} of {}: it crashed, timed out or broke \

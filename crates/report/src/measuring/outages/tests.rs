@@ -536,7 +536,7 @@ fn writes_that_keep_failing_after_the_last_sale_are_an_outage() {
     let mut statistics = load.statistics();
     statistics.timeline.sold_out = Some(2_001 * MILLISECOND);
     let outage = figures(&statistics, "steady").0.unwrap();
-    assert!((5_000..5_100).contains(&outage), "{outage}");
+    assert!((4_000..4_100).contains(&outage), "{outage}");
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! The conclusion of a run: what happened, whose fault it is, and what to do next. Every output takes its words from here.
 
-pub mod ending;
 mod etcd;
 mod missed;
 mod shop;

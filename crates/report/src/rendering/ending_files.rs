@@ -1,104 +1,17 @@
-//! How a command ended, where the verdicts of its runs do not say so: with `--expect`, in `canary`, and after an error.
-//!
-//! A CI system shows `junit.xml` and `summary.md` beside the job's exit code, so those files must lead with whatever decided that code.
+//! Adds a command's ending to the files that its runs have already written.
 
 use std::path::Path;
 
-use quick_junit::{TestCaseStatus, TestSuite};
-use ticketcd_base::printable;
 use ticketcd_history::run_file;
 
 use crate::deciding::build::ReportError;
-use crate::deciding::decide::unmet;
-use crate::deciding::expectation::Expectation;
-use crate::deciding::result::{RunResult, with_escaped_text};
+use crate::deciding::result::with_escaped_text;
 use crate::deciding::stored::{FILE_BYTES_MAX, read_matrix, read_result};
-use crate::rendering::document::{self, Block};
+use crate::rendering::ending::Ending;
 use crate::rendering::files::{JUNIT, SUMMARY, write_file};
 use crate::rendering::{junit, matrix_page};
-use crate::table::{BAD, DOUBTFUL, GOOD};
-
-/// How a command ended, and why.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ending {
-    pub outcome: CommandOutcome,
-    /// The most important reason comes first.
-    pub reasons: Vec<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CommandOutcome {
-    /// The exit code is 0, so whatever the runs found was expected.
-    Passed,
-    Failed,
-    /// There was too little evidence.
-    Unknown,
-    Interrupted,
-    /// The command could not finish its work.
-    Aborted,
-}
-
-impl CommandOutcome {
-    fn word(self) -> &'static str {
-        match self {
-            Self::Passed => "passed",
-            Self::Failed => "failed",
-            Self::Unknown => "unknown",
-            Self::Interrupted => "interrupted",
-            Self::Aborted => "aborted",
-        }
-    }
-}
 
 impl Ending {
-    /// The ending of a command that expects this verdict of a run. `None` if it expected a pass and got one, which needs no explanation.
-    pub fn of_expectation(expected: &Expectation, result: &RunResult) -> Option<Self> {
-        match unmet(expected, result.verdict, &result.checks) {
-            Some(difference) => Some(Self { outcome: CommandOutcome::Failed, reasons: vec![difference] }),
-            None if result.exit_code == 0 => None,
-            None => Some(Self::as_expected(expected)),
-        }
-    }
-
-    pub fn as_expected(expected: &Expectation) -> Self {
-        Self { outcome: CommandOutcome::Passed, reasons: vec![format!("ended as expected: {expected}")] }
-    }
-
-    pub fn aborted(error: &dyn std::error::Error) -> Self {
-        Self { outcome: CommandOutcome::Aborted, reasons: vec![printable::lines(&error.to_string()).into_owned()] }
-    }
-
-    /// What goes above the summary of the runs.
-    pub fn markdown(&self) -> String {
-        let tone = match self.outcome {
-            CommandOutcome::Passed => GOOD,
-            CommandOutcome::Failed => BAD,
-            CommandOutcome::Unknown | CommandOutcome::Interrupted | CommandOutcome::Aborted => DOUBTFUL,
-        };
-        let word = self.outcome.word().to_owned();
-        document::markdown(vec![Block::Verdict { subject: "Command".to_owned(), word, tone, sentences: self.reasons.clone() }])
-    }
-
-    /// The JUnit report of a command that has nothing else to report.
-    pub fn junit(&self) -> String {
-        self.junit_with(Vec::new())
-    }
-
-    pub(crate) fn junit_with(&self, mut suites: Vec<TestSuite>) -> String {
-        let message = self.reasons.first().map_or("", String::as_str);
-        let text = self.reasons.join("\n");
-        let status = match self.outcome {
-            CommandOutcome::Passed => {
-                suites = suites.into_iter().map(|suite| junit::excused(suite, "expected")).collect();
-                TestCaseStatus::success()
-            }
-            CommandOutcome::Failed => junit::with_text(junit::failure(self.outcome.word(), message), &text),
-            outcome => junit::with_text(junit::error(outcome.word(), message), &text),
-        };
-        let own = junit::suite("command", [junit::case("command", "exit", status)]);
-        junit::xml([own].into_iter().chain(suites))
-    }
-
     /// Adds the ending to `junit.xml` and `summary.md` in the directory of a run or a matrix. They are created if an error came first.
     ///
     /// # Errors
@@ -127,7 +40,8 @@ mod tests {
 
     use super::*;
     use crate::deciding::build::describe;
-    use crate::deciding::result::RunVerdict;
+    use crate::deciding::expectation::Expectation;
+    use crate::deciding::result::{RunResult, RunVerdict};
     use crate::testing::finding;
 
     fn run(verdict: RunVerdict) -> RunResult {
