@@ -92,7 +92,10 @@ fn the_operations_of_a_run_are_exported_and_a_directory_of_runs_has_an_index() {
     let lines = result["latency"].as_array().unwrap().iter().filter(|line| line["phase"] == "steady" && line["clock"] == "response");
     let timed: u64 = lines.filter(|line| line["operation"] != "purchase.sold").map(|line| line["count"].as_u64().unwrap()).sum();
     let with_latency = table.lines().skip(1).filter(|line| line.split(',').nth(4) != Some(""));
-    assert_eq!(with_latency.count() as u64, timed);
+    // The export has every operation, but the latencies leave out sold-out responses and the load after the sell-out.
+    let sale = &result["load"]["sale"];
+    let is_in_sale = |line: &&str| line.split(',').nth(1).unwrap().parse::<f64>().unwrap() < sale["seconds"].as_f64().unwrap();
+    assert_eq!(with_latency.filter(is_in_sale).count() as u64, timed + sale["orders"]["sold_out"].as_u64().unwrap());
     assert_eq!(table.lines().count() as u64, result["load"]["offered"].as_u64().unwrap() + 1);
     assert!(table.lines().all(|line| line.split(',').count() == 9), "{}", table.lines().next().unwrap());
 

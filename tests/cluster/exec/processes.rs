@@ -79,7 +79,7 @@ async fn where_processes_are_unknown_every_output_says_that_warnings_were_not_ch
         assert!(!output.contains("checked and not found") && !output.contains("none of the 10 kinds"), "{output}");
     }
     assert!(ended.summary.contains("could not rule out any kind of warning"), "{}", ended.summary);
-    assert_eq!(files[2].matches("<error").count(), 10, "one for each kind of warning");
+    assert_eq!(files[2].matches("<error").count(), 1 + 10, "one for the run, and one for each kind of warning");
 
     // Without the flag the run passes, and still says so.
     let scenario = ended.run.read("run/scenario.toml").replace("fail_on_warnings = true", "fail_on_warnings = false");

@@ -12,7 +12,8 @@ use crate::measuring::emergency_stop::Breach;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::LatencyLine;
 use crate::measuring::metrics::measure;
-use crate::measuring::statistics::Statistics;
+use crate::measuring::statistics::{LoadModel, Statistics};
+use crate::measuring::windows::Window;
 use crate::numbers::{counted, milliseconds};
 
 pub use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
@@ -133,6 +134,11 @@ fn unless_interrupted(result: ObjectiveResult, objective: &Objective, statistics
     let interruptions = resources.drivers.interruptions(&window);
     let Some(longest) = interruptions.first() else { return result };
 
+    let paused_seconds: f64 = interruptions.iter().map(|interruption| interruption.seconds).sum();
+    if outlasts_own_freezes(&result, objective, statistics, &window, paused_seconds) {
+        return result;
+    }
+
     // By how much the figure meets or misses its bound.
     let limit = objective.below.or(objective.above).and_then(|bound| metric.unit().of(bound));
     let margin = result.measured.zip(limit).map_or(0.0, |(measured, limit)| (measured - limit).abs());
@@ -154,11 +160,45 @@ fn unless_interrupted(result: ObjectiveResult, objective: &Objective, statistics
         _ if metric.unit() == Unit::Share => margin * TAIL_SHARE_MAX * window.seconds(),
         _ => 0.0,
     };
-    if interruptions.iter().map(|interruption| interruption.seconds).sum::<f64>() < deciding_seconds {
+    if paused_seconds < deciding_seconds {
         return result;
     }
     let sentence = format!("{}, but {}", result.sentence, interrupted(longest, None));
     ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
+}
+
+/// Whether an outcome stands although a run without drivers was frozen. Such a freeze stops the whole load, whereas a frozen driver leaves a
+/// lighter load running, so its effect on the clients' figures is known much better.
+fn outlasts_own_freezes(
+    result: &ObjectiveResult,
+    objective: &Objective,
+    statistics: &Statistics,
+    window: &Window,
+    paused_seconds: f64,
+) -> bool {
+    let Some(freezes) = statistics.resources.drivers.freezes_of_only_process(window) else { return false };
+    let Ok(metric) = result.metric.parse::<Metric>() else { return false };
+    let is_rate = metric.unit() == Unit::PerSecond;
+    match (result.outcome, metric) {
+        // A freeze only makes these figures worse.
+        (ObjectiveOutcome::Met, Metric::Latency { .. } | Metric::SlowestMember { .. }) => objective.below.is_some(),
+        (ObjectiveOutcome::Met, _) if metric.unit() == Unit::Share => objective.below.is_some(),
+        (ObjectiveOutcome::Met, _) => is_rate && objective.above.is_some(),
+        // In a closed loop, each freeze delays only the operations that are in flight.
+        (ObjectiveOutcome::Missed, Metric::Latency { statistic, .. }) if statistics.model == Some(LoadModel::ClosedLoop) => {
+            let Some(in_flight) = statistics.load().in_flight_peak else { return false };
+            let delayed = freezes as f64 * in_flight.orders.max(in_flight.requests) as f64;
+            let beyond_percentile = statistic.quantile().map_or(0.0, |quantile| (1.0 - quantile) * result.operations.unwrap_or(0) as f64);
+            delayed < beyond_percentile * TAIL_SHARE_MAX
+        }
+        _ => {
+            // The load may need as long again to get going after a freeze.
+            let running_seconds = window.seconds() - 2.0 * paused_seconds;
+            let best_rate = result.measured.map(|rate| rate * window.seconds() / running_seconds);
+            let limit = objective.above.and_then(|bound| metric.unit().of(bound));
+            is_rate && running_seconds > 0.0 && best_rate.zip(limit).is_some_and(|(best_rate, limit)| best_rate <= limit)
+        }
+    }
 }
 
 /// An objective that stopped the load is missed, even if the healthy time before the trouble keeps the figure of the whole load low.
@@ -360,6 +400,23 @@ mod tests {
             statistics.timeline.faults[0].described.held_seconds = Some(held_seconds);
             let judged = judge(&[toml::from_str(objective).unwrap()], &statistics, &[]).remove(0);
             assert_eq!(judged.outcome, expected, "{held_seconds} s: {judged:?}");
+        }
+    }
+
+    #[test]
+    fn a_freeze_of_a_run_without_drivers_withdraws_only_the_misses_that_it_can_explain() {
+        use ObjectiveOutcome::{Met, Missed, Unknown};
+        for (objective, expected) in [
+            ("metric = 'purchases_per_second'\nabove = 0.5", Met),
+            ("metric = 'purchases_per_second'\nabove = 1", Unknown),
+            ("metric = 'purchases_per_second'\nabove = 5", Missed),
+            ("metric = 'purchase.response.max'\nbelow = '500ms'", Met),
+            ("metric = 'purchase.response.max'\nbelow = '50ms'", Unknown),
+        ] {
+            let mut statistics = statistics();
+            statistics.observe(&Event::Paused(Paused { from: 0, until: 2 * SECOND, driver: None }));
+            let judged = judge(&[toml::from_str(objective).unwrap()], &statistics, &[]).remove(0);
+            assert_eq!(judged.outcome, expected, "{judged:?}");
         }
     }
 

@@ -96,6 +96,14 @@ impl Drivers {
         by_process.sorted_by(|one, other| other.seconds.total_cmp(&one.seconds).then_with(|| one.process.cmp(&other.process))).collect()
     }
 
+    /// How often a run without drivers was frozen in a window. `None` if the run has drivers.
+    pub(crate) fn freezes_of_only_process(&self, window: &Window) -> Option<usize> {
+        if !self.samples.is_empty() || !self.lost.is_empty() || self.pauses.iter().any(|pause| pause.driver.is_some()) {
+            return None;
+        }
+        Some(self.pauses.iter().filter(|pause| pause.from < window.until && pause.until > window.from).count())
+    }
+
     /// By how much the time between two events of different processes may be too long. Each is moved by up to twice the clock error.
     pub(crate) fn widening_ms(&self) -> f64 {
         let error = self.samples.values().flat_map(|samples| samples.iter().map(|sample| sample.error)).max();

@@ -122,13 +122,14 @@ fn errors(result: &RunResult) -> Option<Tile> {
     let (failed, ended) = load.failed_of_ended();
     let shed = load.sale.map_or(load.shed, |sale| sale.counts.outcomes.shed);
     let more = if shed > 0 { format!("; {} more were shed", count(shed)) } else { String::new() };
-    let left_out = load.left_out_of_shares().map(|left_out| format!(" ({left_out})")).unwrap_or_default();
+    // The note below the table of operations says what this leaves out.
+    let in_sale = if load.left_out_of_shares().is_some() { " in the sale" } else { "" };
     let cause = if failed > 0 { most_often(load) } else { String::new() };
     let later = match load.all_failed().saturating_sub(failed) {
         0 => String::new(),
         later => format!("; {} failed afterwards", count(later)),
     };
-    let remark = format!("{} of {} failed{left_out}{cause}{more}{later}", count(failed), counted(ended, "operation"));
+    let remark = format!("{} of {}{in_sale} failed{cause}{more}{later}", count(failed), counted(ended, "operation"));
     let tile =
         Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
     // Errors violate no guarantee, but a green verdict must not hide them.

@@ -87,7 +87,7 @@ fn the_figures_describe_the_time_in_which_there_was_something_to_sell() {
     );
     assert_metrics_agree(&run, &run.report.result, "purchase.response.p95");
     let page = std::fs::read_to_string(run.directory.path().join("report.html")).unwrap();
-    assert!(page.contains("25 of 125 operations failed (until the last sale)") && page.contains("1 failed afterwards"));
+    assert!(page.contains("25 of 125 operations in the sale failed") && page.contains("1 failed afterwards"));
 }
 
 #[test]
