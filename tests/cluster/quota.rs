@@ -123,7 +123,7 @@ impl Cluster {
         let node = self.nodes.last().unwrap();
         for _ in 0..100 {
             assert!(self.fullest_percent().await < 100, "the database is full");
-            let in_use_bytes = i64::try_from(node.client.clone().status().await.unwrap().raft_used_db_size()).unwrap();
+            let in_use_bytes = node.client.clone().status().await.unwrap().raft_used_db_size();
             if in_use_bytes * 100 >= percent * node.quota_bytes {
                 return;
             }

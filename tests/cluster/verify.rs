@@ -206,10 +206,11 @@ fn a_stretched_run_records_its_factor_and_is_repeated_with_it() {
         assert!(notes.contains("multiplied by 1.5") && !notes.contains("modified"), "{notes}");
         let log = fs::read_to_string(at.join(out).join("members/m1.log")).unwrap();
         assert!(log.replace('=', " ").contains("--election-timeout 300"), "{log}");
-        // The members' metrics are usually read once a second.
+        // The members' metrics are usually read once a second, and once more when the load ends.
         let samples = ticketcd(&["history", "cat", out, "--kind", "metrics"]).current_dir(at).run().stdout.clone();
         let at_of = |line| serde_json::from_str::<Value>(line).unwrap()["metrics"]["at"].as_u64().unwrap();
-        let (last, intervals) = samples.lines().map(at_of).zip(0..).last().unwrap();
+        let (last, later_samples) = samples.lines().map(at_of).zip(0..).last().unwrap();
+        let intervals: u64 = later_samples - 1;
         assert!(last >= intervals * 1_500_000_000, "{samples}");
     }
 }

@@ -9,6 +9,7 @@
             <property name="ticketcd" value="0.1.0"/>
             <property name="scenario_sha256" value="dd59e57987937259b17eefcb0ca5a5c1cb28e615abdb101aa7f49632f64ccb29"/>
         </properties>
+        <testcase name="example-pass" classname="run" time="0.000"/>
         <testcase name="divergence" classname="check" time="0.000"/>
         <testcase name="collectors" classname="check" time="0.000"/>
         <testcase name="oversell" classname="check" time="0.000"/>
@@ -71,6 +72,5 @@
         <testcase name="availability" classname="check" time="0.000">
             <skipped message="not checked: no probes were sent (cluster.check_availability)">not checked: no probes were sent (cluster.check_availability)</skipped>
         </testcase>
-        <testcase name="example-pass" classname="run" time="0.000"/>
     </testsuite>
 </testsuites>

@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="ticketcd" tests="32" failures="4" errors="0">
-    <testsuite name="example-violation" tests="32" skipped="14" errors="0" failures="4">
+<testsuites name="ticketcd" tests="33" failures="5" errors="0">
+    <testsuite name="example-violation" tests="33" skipped="14" errors="0" failures="5">
         <properties>
             <property name="seed" value="1"/>
             <property name="strategy" value="naive"/>
@@ -9,6 +9,30 @@
             <property name="ticketcd" value="0.1.0"/>
             <property name="scenario_sha256" value="6e07efdcfc6153268f13f0c81745539765acb3f934170bb0ee2ccf31d337aebc"/>
         </properties>
+        <testcase name="example-violation" classname="run" time="0.000">
+            <failure message="184 tickets were sold, but only 88 exist. Revenue is off by 5,353.20." type="violation">  VIOLATION    184 tickets were sold, but only 88 exist. Revenue is off by 5,353.20.
+               The purchase strategy `naive` lost updates. etcd kept its guarantees.
+
+  Two buyers read the same stock, and the later write overwrote the earlier one. The table shows the pink tickets of ‘The wandering station’.
+
+       time  buyer  action             stock in etcd
+    0.421 s  2      reads 48           48
+    0.433 s  5      reads 48           48
+    0.448 s  2      buys 1, writes 47  47
+    0.458 s  5      buys 2, writes 46  46             should be 45
+
+  This happened 76 times. The `conservation` check reports it as `lost_update`.
+  Failed checks: oversell, conservation, revenue, answers.
+
+  Tickets      184 sold = 88 real + 96 oversold, from a stock of 88
+  Revenue      5,176.80 by stock counters · 10,530.00 by purchase records · 10,530.00 by receipts
+  Orders       161 = 129 sold + 32 sold out
+  Throughput   73/s (129 orders sold in 1.8 s)
+  Latency      purchase: p50 27 ms · p95 38 ms · p99 ~51 ms · max 54 ms · sold-out responses are left out
+  Afterwards   2.2 s with nothing to sell: 217 more sold-out responses
+  Concurrency  20 buyers, with up to 8 orders and 4 purchase transactions in flight
+</failure>
+        </testcase>
         <testcase name="divergence" classname="check" time="0.000"/>
         <testcase name="collectors" classname="check" time="0.000"/>
         <testcase name="oversell" classname="check" time="0.000">

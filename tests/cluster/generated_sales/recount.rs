@@ -311,7 +311,7 @@ impl Recount {
     /// A quick "sold out" never helps to meet a bound on purchases.
     pub fn disagreements_with_objective(&self, wish: &Wish, result: &RunResult) -> Vec<String> {
         let Some(bound) = wish.p99_bound.map(|bound| bound.as_secs_f64()) else { return Vec::new() };
-        let Some(objective) = result.objectives.iter().find(|objective| objective.metric.to_string() == "purchase.response.p99") else {
+        let Some(objective) = result.objectives.iter().find(|objective| objective.metric == "purchase.response.p99") else {
             return vec!["the objective on purchases has disappeared".to_owned()];
         };
         let Some(p99) = self.percentile(0.99) else { return Vec::new() };
