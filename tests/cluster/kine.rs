@@ -108,7 +108,8 @@ async fn kine_gets_a_verdict_that_names_what_was_not_checked_and_is_left_clean()
     let (_, before) = kine.content().await;
     let run = ["run", "kubernetes", "--skip-unavailable-faults", "--out", "run"];
     let arguments = [&run[..], &WITHOUT_CANCELLATIONS, &["--set", "load.workload.kubernetes.watch=3"]].concat();
-    let output = kine.run_until(Until::Operations(1_500), &arguments).await;
+    let end = Until::Elapsed { time: "6s", because: "a total allows no fault, and the fault that is skipped here cannot end the load" };
+    let output = kine.run_until(end, &[&arguments[..], &["--set", "load.operations_min=200"]].concat()).await;
     output.expect_code(0);
     assert_eq!(kine.content().await.1, before);
 
