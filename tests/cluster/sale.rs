@@ -283,7 +283,11 @@ fn a_sale_that_is_over_before_its_only_fault_is_unknown() {
 fn a_sale_in_which_most_orders_lose_their_race_says_so() {
     let out = tempfile::tempdir().unwrap();
     let output = command("concert --members 1 --buyers 200 --strategy optimistic", out.path()).until(Until::Operations(600)).run();
-    output.expect_unwrapped("Bottleneck conflicts: ").expect_unwrapped(" gave up");
+    output.expect_unwrapped(" gave up after conflicts with other buyers");
+    // A bottleneck is inferred from timings, so a run in which the machine stalled names none.
+    if !output.unwrapped().contains("ticketcd itself was frozen") {
+        output.expect_unwrapped("Bottleneck conflicts: ");
+    }
 }
 
 #[test]
