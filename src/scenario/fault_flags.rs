@@ -39,7 +39,7 @@ enum Timeline {
     Sequence,
 }
 
-/// Replaces the override that stands for `--fault` with those of the keys that it means.
+/// Replaces each `--fault` override with overrides for the scenario keys that it stands for.
 pub(super) fn expand(source: &Source, name_or_path: &str, overrides: &[Override]) -> Result<Vec<Override>, ScenarioError> {
     let Some((position, flags)) = overrides.iter().enumerate().find_map(|(position, flag)| Some((position, flag.fault_flags()?))) else {
         return Ok(overrides.to_vec());

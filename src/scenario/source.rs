@@ -48,7 +48,7 @@ impl Source {
         Self::is_built_in(word) || word.contains('/') || word.ends_with(".toml") || Path::new(word).is_file() || is_run(word)
     }
 
-    /// Whether the text is the user's, and not that of a built-in scenario.
+    /// Whether the text comes from the user rather than from a built-in scenario.
     pub(super) fn is_users_own(&self) -> bool {
         !built_in().any(|embedded| embedded.path == self.name_or_path && embedded.text == self.text)
     }

@@ -13,7 +13,7 @@ pub(super) struct OwnPauses {
     /// Drivers keep sending requests while their coordinator is paused.
     has_drivers: bool,
     recorded: Vec<Gap>,
-    /// Older runs without drivers have recorded no pauses, but their samples of the machine show those of a second or more.
+    /// Older runs without drivers recorded no pauses, but their host samples reveal any pause of at least a second.
     sampled: Vec<Gap>,
     /// The time of the last sample, and how many microseconds the sampler had overslept by then.
     last_sample: Option<(Nanos, u64)>,

@@ -100,7 +100,7 @@ struct Naive<'history> {
     deliveries: Vec<(MemberIndex, Nanos, &'history WatchEvent)>,
     /// When each fault began and ended, and its recovery time.
     faults: BTreeMap<usize, (Span, Nanos)>,
-    /// Whether the figures are those of a stored result. An objective must also hold with the sold-out responses.
+    /// Whether the figures come from a stored result. An objective must also hold with the sold-out responses.
     is_stored: bool,
 }
 
