@@ -13,6 +13,7 @@ pub(crate) mod long_run;
 pub(crate) mod matrix;
 mod objective_result;
 pub mod objectives;
+mod own_doing;
 pub mod program;
 pub mod requested;
 pub mod result;

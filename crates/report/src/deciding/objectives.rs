@@ -1,28 +1,22 @@
 //! Whether a run met the objectives of its scenario.
 
-use ticketcd_base::settings::metric::{Metric, Timed, Unit};
+use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::types::Objective;
-use ticketcd_history::annotation::Purpose;
 
 use crate::deciding::account::share_of_load;
-use crate::deciding::statement::objectives::{Judged, Void, interrupted};
+use crate::deciding::own_doing::{unless_distorted, unless_interrupted};
+use crate::deciding::statement::objectives::{Judged, Void};
 use crate::deciding::terms::Amounts;
-use crate::measuring::drivers::INTERRUPTED_SHARE_MAX;
 use crate::measuring::emergency_stop::Breach;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::LatencyLine;
 use crate::measuring::metrics::measure;
-use crate::measuring::statistics::{LoadModel, Statistics};
-use crate::measuring::windows::Window;
-use crate::numbers::{counted, milliseconds};
+use crate::measuring::statistics::Statistics;
 
 pub use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 
 /// An objective about the whole load is not met by a smaller part of it than this.
 const LOAD_SHARE_MIN: f64 = 0.5;
-
-/// A pause cannot explain a percentile if it delayed less than this share of the operations beyond that percentile.
-const TAIL_SHARE_MAX: f64 = 0.1;
 
 /// The two parts of a phase such as `during fault 2`: the first word, and the fault's number from 1.
 #[deprecated(note = "match on `Period::Fault`")]
@@ -52,153 +46,13 @@ pub(crate) fn judge_for(
             None => is_mostly_missing.then_some(Void::LoadMissing),
         };
         let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
-        let judged = unless_within_clock_error(judge_one(objective, &measured, statistics.was_slowed(), untested), objective, statistics);
-        let judged = unless_writes_were_delayed(judged, statistics);
-        let judged = unless_purchases_were_held(judged, objective, statistics);
+        let judged = unless_distorted(judge_one(objective, &measured, statistics.was_slowed(), untested), objective, statistics);
         // A stop cuts an outage short just past its bound, so the breach always looks like a narrow miss.
         unless_interrupted(with_breach(judged, breach), objective, statistics)
     };
     // A load that a missed objective has stopped is as long as the user wanted it to be.
     let is_aborted = objectives.iter().any(|objective| objective.abort && judge(objective, false).outcome == ObjectiveOutcome::Missed);
     objectives.iter().map(|objective| judge(objective, is_mostly_missing && !is_aborted)).collect()
-}
-
-/// Watch latency and outages are timed across the clocks of two processes, so the error of a driver's clock can explain a narrow miss.
-/// It can also shorten an outage, which lies between the latest times of two responses.
-fn unless_within_clock_error(result: ObjectiveResult, objective: &Objective, statistics: &Statistics) -> ObjectiveResult {
-    use ObjectiveOutcome::{Met, Missed};
-    let widening = statistics.resources.drivers.widening_ms();
-    let (Ok(metric), Some(value)) = (objective.metric.parse(), result.measured.filter(|_| widening > 0.0)) else { return result };
-    let (corrected, effect) = match (metric, result.outcome) {
-        (Metric::Latency { operation: Timed::Delivery(_), .. } | Metric::SlowestMember { operation: Timed::Delivery(_), .. }, Missed)
-        | (Metric::Outage(_), Missed) => ((value - widening).max(0.0), "added"),
-        (Metric::Outage(_), Met) => (value + widening, "hidden"),
-        _ => return result,
-    };
-    let would_miss = judge_one(objective, &Ok(Figure::exact(corrected, result.unit)), false, None).outcome == Missed;
-    if would_miss == (result.outcome == Missed) {
-        return result;
-    }
-    let sentence = format!("{}, but the error of the drivers' clocks may have {effect} {}", result.sentence, milliseconds(widening));
-    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
-}
-
-/// A write that waits for room in an existing cluster makes its operation slower, or makes it fail, through no fault of etcd.
-fn unless_writes_were_delayed(result: ObjectiveResult, statistics: &Statistics) -> ObjectiveResult {
-    let delayed_writes = statistics.impact.as_ref().map_or(0, |impact| impact.held_back.delayed_writes);
-    let is_reported_by_members = matches!(result.metric.parse(), Ok(Metric::Members(_)));
-    if delayed_writes == 0 || is_reported_by_members || result.outcome != ObjectiveOutcome::Missed {
-        return result;
-    }
-    let sentence = format!("{}, but ticketcd delayed {} to protect the quota", result.sentence, counted(delayed_writes, "write"));
-    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
-}
-
-/// The time for which ticketcd holds purchases for a fault adds to their latency and lowers their rate, through no fault of etcd.
-fn unless_purchases_were_held(result: ObjectiveResult, objective: &Objective, statistics: &Statistics) -> ObjectiveResult {
-    let timeline = &statistics.timeline;
-    let held_seconds: f64 = timeline.faults.iter().filter_map(|fault| fault.described.held_seconds).sum();
-    if held_seconds == 0.0 || result.outcome != ObjectiveOutcome::Missed {
-        return result;
-    }
-    let (Ok(metric), Some(value)) = (objective.metric.parse(), result.measured) else { return result };
-    let without_holds = match metric {
-        Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. }
-            if matches!(operation, Timed::SoldPurchase | Timed::All(Purpose::Purchase)) =>
-        {
-            (value - held_seconds * 1_000.0).max(0.0)
-        }
-        Metric::PurchasesPerSecond | Metric::OperationsPerSecond => {
-            let Some(window) = timeline.windows().into_iter().find(|window| window.name == result.phase) else { return result };
-            let seconds = window.until_sold_out().seconds();
-            value * seconds / (seconds - held_seconds).max(f64::EPSILON)
-        }
-        _ => return result,
-    };
-    if judge_one(objective, &Ok(Figure::exact(without_holds, result.unit)), false, None).outcome == ObjectiveOutcome::Missed {
-        return result;
-    }
-    let held = milliseconds(held_seconds * 1_000.0);
-    let sentence = format!("{}, but ticketcd held purchases for up to {held} to place its faults", result.sentence);
-    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
-}
-
-/// Makes an objective unknown if a frozen or lost process of ticketcd, and not etcd, may have decided it.
-fn unless_interrupted(result: ObjectiveResult, objective: &Objective, statistics: &Statistics) -> ObjectiveResult {
-    let Statistics { timeline, resources, .. } = statistics;
-    let window = timeline.windows().into_iter().find(|window| window.name == result.phase);
-    let Some((window, metric)) = window.zip(result.metric.parse::<Metric>().ok()) else { return result };
-    let is_latency = matches!(metric, Metric::Latency { .. } | Metric::SlowestMember { .. });
-    let describes_sale = is_latency || matches!(metric.unit(), Unit::PerSecond | Unit::Share);
-    let window = if describes_sale && !window.is_sold_out(window.from) { window.until_sold_out() } else { window };
-    let interruptions = resources.drivers.interruptions(&window);
-    let Some(longest) = interruptions.first() else { return result };
-
-    let paused_seconds: f64 = interruptions.iter().map(|interruption| interruption.seconds).sum();
-    if outlasts_own_freezes(&result, objective, statistics, &window, paused_seconds) {
-        return result;
-    }
-
-    // By how much the figure meets or misses its bound.
-    let limit = objective.below.or(objective.above).and_then(|bound| metric.unit().of(bound));
-    let margin = result.measured.zip(limit).map_or(0.0, |(measured, limit)| (measured - limit).abs());
-    let enough_to_lighten_load = INTERRUPTED_SHARE_MAX * window.seconds();
-    let deciding_seconds = match (result.outcome, metric) {
-        (ObjectiveOutcome::Unknown, _) => return result,
-        // Nobody knows whether an outage went on during a pause.
-        (ObjectiveOutcome::Met, Metric::Outage(_) | Metric::LeaderOutage) => enough_to_lighten_load.min(margin / 1_000.0),
-        // A pause only adds to a latency, but a long one lightens the load.
-        (ObjectiveOutcome::Met, _) => enough_to_lighten_load,
-        // The members report these themselves, and a lighter load does not make them worse.
-        (_, Metric::Members(_)) => return result,
-        (_, Metric::Latency { statistic, .. } | Metric::SlowestMember { statistic, .. }) => {
-            statistic.quantile().map_or(0.0, |quantile| (1.0 - quantile) * TAIL_SHARE_MAX) * window.seconds()
-        }
-        // A long pause can also cause an election, because the members' links pass through ticketcd.
-        (_, Metric::Outage(_) | Metric::LeaderOutage) => enough_to_lighten_load.min(margin / 1_000.0),
-        _ if metric.unit() == Unit::PerSecond => enough_to_lighten_load,
-        _ if metric.unit() == Unit::Share => margin * TAIL_SHARE_MAX * window.seconds(),
-        _ => 0.0,
-    };
-    if paused_seconds < deciding_seconds {
-        return result;
-    }
-    let sentence = format!("{}, but {}", result.sentence, interrupted(longest, None));
-    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
-}
-
-/// Whether an outcome stands although a run without drivers was frozen. Such a freeze stops the whole load, whereas a frozen driver leaves a
-/// lighter load running, so its effect on the clients' figures is known much better.
-fn outlasts_own_freezes(
-    result: &ObjectiveResult,
-    objective: &Objective,
-    statistics: &Statistics,
-    window: &Window,
-    paused_seconds: f64,
-) -> bool {
-    let Some(freezes) = statistics.resources.drivers.freezes_of_only_process(window) else { return false };
-    let Ok(metric) = result.metric.parse::<Metric>() else { return false };
-    let is_rate = metric.unit() == Unit::PerSecond;
-    match (result.outcome, metric) {
-        // A freeze only makes these figures worse.
-        (ObjectiveOutcome::Met, Metric::Latency { .. } | Metric::SlowestMember { .. }) => objective.below.is_some(),
-        (ObjectiveOutcome::Met, _) if metric.unit() == Unit::Share => objective.below.is_some(),
-        (ObjectiveOutcome::Met, _) => is_rate && objective.above.is_some(),
-        // In a closed loop, each freeze delays only the operations that are in flight.
-        (ObjectiveOutcome::Missed, Metric::Latency { statistic, .. }) if statistics.model == Some(LoadModel::ClosedLoop) => {
-            let Some(in_flight) = statistics.load().in_flight_peak else { return false };
-            let delayed = freezes as f64 * in_flight.orders.max(in_flight.requests) as f64;
-            let beyond_percentile = statistic.quantile().map_or(0.0, |quantile| (1.0 - quantile) * result.operations.unwrap_or(0) as f64);
-            delayed < beyond_percentile * TAIL_SHARE_MAX
-        }
-        _ => {
-            // The load may need as long again to get going after a freeze.
-            let running_seconds = window.seconds() - 2.0 * paused_seconds;
-            let best_rate = result.measured.map(|rate| rate * window.seconds() / running_seconds);
-            let limit = objective.above.and_then(|bound| metric.unit().of(bound));
-            is_rate && running_seconds > 0.0 && best_rate.zip(limit).is_some_and(|(best_rate, limit)| best_rate <= limit)
-        }
-    }
 }
 
 /// An objective that stopped the load is missed, even if the healthy time before the trouble keeps the figure of the whole load low.
@@ -264,7 +118,7 @@ fn compare(figure: &Figure, limit: f64, must_be_below: bool) -> ObjectiveOutcome
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
+    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose};
     use ticketcd_history::call::{CallId, Invoke};
     use ticketcd_history::driver::{DriverIndex, DriverSample, Paused};
     use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, Phase, PhaseBegan};
@@ -395,6 +249,9 @@ mod tests {
             (0.08, "metric = 'purchase.response.max'\nbelow = '500ms'", Met),
             (5.0, "metric = 'purchases_per_second'\nabove = 1", Unknown),
             (5.0, "metric = 'purchases_per_second'\nabove = 5", Missed),
+            // The hold ended when the fault began.
+            (0.08, "metric = 'purchase.response.max'\nbelow = '50ms'\nphase = 'before fault 1'", Unknown),
+            (0.08, "metric = 'purchase.response.max'\nbelow = '50ms'\nphase = 'after fault 1'", Missed),
         ] {
             let mut statistics = statistics();
             statistics.timeline.faults[0].described.held_seconds = Some(held_seconds);
@@ -451,7 +308,7 @@ mod tests {
             let statistics = with_clock_error(error);
             [700.0, 900.0, 1_100.0, 1_300.0].map(|ms| {
                 let judged = judge_one(&objective, &Ok(Figure::exact(ms, Unit::Milliseconds)), false, None);
-                unless_within_clock_error(judged, &objective, &statistics).outcome
+                unless_distorted(judged, &objective, &statistics).outcome
             })
         };
         assert_eq!(outcomes(0), [Met, Met, Missed, Missed]);
