@@ -56,6 +56,28 @@ pairs! {
     force_new_cluster: "force_new_cluster = { survivor = 'm3', after = '1s' }",
 }
 
+#[test]
+fn a_restore_waits_for_a_new_disk() {
+    restoring(etcd().version.minor);
+    expect_carried_out("new_disk = { target = 'm3', rejoin_after = '2s' }", "restore = { after = '1s' }");
+}
+
+#[test]
+fn a_member_that_is_killed_while_its_disk_is_full_is_no_violation() {
+    require(Prerequisite::Fuse);
+    expect_carried_out("disk = { target = 'm3', trouble = 'full', for = '3s' }", "kill = { target = 'all', restart_after = '500ms' }");
+}
+
+#[test]
+fn the_leadership_moves_to_a_partitioned_member_once_it_is_back() {
+    expect_carried_out("partition = { isolate = 'm3', for = '7s' }", "move_leader = { to = 'm3' }");
+}
+
+fn expect_carried_out(first: &str, second: &str) {
+    let name = [first, second].map(|fault| fault.split(' ').next().unwrap()).join("-then-");
+    assert_eq!(expect_all([Wish { name, ..overlapping(first, second) }].into_iter()), 0, "the dry run refused these faults");
+}
+
 fn overlap_with_each(name: &str, inject: &str) {
     require(Prerequisite::Fuse);
     restoring(etcd().version.minor);

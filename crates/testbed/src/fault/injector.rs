@@ -1,6 +1,7 @@
 //! Executes the plan: waits, resolves, injects, watches, heals, waits for recovery, and records each step.
 
-use std::pin::pin;
+mod injection;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use ticketcd_client::etcd::sampler::{View, await_view};
 use ticketcd_client::gate::{SaleGate, SalePoint};
 use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
-use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NoTarget, NotInjected, NotRecovered};
+use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NoTarget, NotInjected};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use ticketcd_model::Keyspace;
@@ -21,7 +22,6 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Rejection;
-use super::effects::Effects;
 use super::executor::FaultExecutor;
 use super::plan::{Plan, PlannedFault};
 use super::target::{Aim, ResolvedTarget};
@@ -37,15 +37,8 @@ const TARGET_WAIT: Duration = Duration::from_secs(10);
 /// How long the cluster may take to recover once no fault is active.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The same after Ctrl-C, when the user is waiting, and when the process of any member has ended by itself: nobody starts it again, and the
-/// others may lack a quorum.
-const SHORT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// How long after the load a fault's trigger is still awaited, because no sample may have shown the effect of the last writes yet.
 const LAST_STATE_WAIT: Duration = Duration::from_secs(1);
-
-/// How long purchases wait for a fault that is being injected. A slow one, such as a graceful shutdown, must meet a sale that is running.
-const SALE_HOLD_MAX: Duration = Duration::from_millis(250);
 
 /// What ends faults early.
 #[derive(Clone, Debug, Default)]
@@ -180,15 +173,6 @@ impl Repetitions {
     /// Returns when the last repetition is healed and recovered from, or given up.
     pub async fn finish(mut self) {
         await_all(&mut self.faults, &self.sink).await;
-    }
-}
-
-/// Takes a fault off the count of those in force when it is dropped, also by a panic.
-struct InForce<'a>(&'a watch::Sender<usize>);
-
-impl Drop for InForce<'_> {
-    fn drop(&mut self) {
-        self.0.send_modify(|count| *count -= 1);
     }
 }
 
@@ -502,7 +486,7 @@ impl Injector {
             };
             was_due = true;
             // Bounded, so that the waits of many faults do not add up on a cluster that has no leader any more.
-            let patience = self.sink.stretched(TARGET_WAIT) + self.executor.testbed.loading_time();
+            let patience = self.target_wait();
             let exclusion = if planned.is_exclusive { timeout(patience, self.exclusion.lock()).await.ok() } else { None };
             let cause = fired.as_ref().map(|fired| fired.member);
             let ready = self.await_target(fault, &planned.inject, cause, patience).await?;
@@ -520,7 +504,7 @@ impl Injector {
         match resolved {
             Ok(ready) => {
                 let over = if ends_with_load { self.ends.load_over.clone() } else { CancellationToken::new() };
-                self.inject(fault, &planned.inject, Ready { sale_point, ..ready }, &over).await
+                self.inject_planned(fault, planned, Ready { sale_point, ..ready }, &over).await
             }
             Err(reason) => {
                 // It may have been stopped while it was looking at the cluster, with its target already claimed.
@@ -536,6 +520,10 @@ impl Injector {
                 None
             }
         }
+    }
+
+    fn target_wait(&self) -> Duration {
+        self.sink.stretched(TARGET_WAIT) + self.executor.testbed.loading_time()
     }
 
     /// Waits until a fault has a target that the cluster can spare. `cause` is the member that triggered the fault.
@@ -590,145 +578,6 @@ impl Injector {
             tokio::select! {
                 Ok(()) = view.changed() => {}
                 () = tokio::time::sleep(LOOK_INTERVAL) => {}
-            }
-        }
-    }
-
-    /// One fault from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
-    async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> Option<Recovered> {
-        let Ready { target, fired, sale_point, exclusion, turn, reservation, arose, repetition, miss } = ready;
-        let mut executor = self.executor.of_fault(fault);
-        executor.may_miss = miss == Miss::Allowed;
-        executor.blocked = inject.blocked();
-        let mut heal = self.heal.subscribe();
-        let before = self.view.borrow().clone();
-        self.in_force.send_modify(|count| *count += 1);
-        let in_force = InForce(&self.in_force);
-        let others = self.in_force.subscribe();
-        let began_alone = *others.borrow() == 1;
-        let at = arose.unwrap_or_else(|| self.sink.now());
-        let mut injecting = match repetition {
-            Some(repetition) => repetition.repeat(executor.clone(), target),
-            None => inject.inject(executor.clone(), target),
-        };
-        let in_time = if sale_point.is_some() { timeout(self.sink.stretched(SALE_HOLD_MAX), &mut injecting).await.ok() } else { None };
-        let sale_reached = sale_point.map(SalePoint::release);
-        let injected = if let Some(injected) = in_time { injected } else { injecting.await };
-        let injection = match injected {
-            Ok(injection) => injection,
-            Err(actions) => {
-                self.record(fault, at, FaultStage::NotInjected(NotInjected::Failed { actions })).await;
-                return None;
-            }
-        };
-        turn.injected();
-        let from = self.sink.now();
-        // An instance is hit when it has been chosen, which may take a while.
-        let at = if matches!(inject.aim(), Aim::Instances(_)) { from } else { at };
-        // The event that triggered it goes on.
-        drop(fired);
-        let members = injection.members;
-        let injected = FaultStage::Injected { members: members.clone(), actions: injection.actions, leader: before.leadership() };
-        self.record(fault, at, injected).await;
-        let had_effect_at_once = injection.effects.iter().any(|effect| inject.is_proved_by(effect));
-        self.record_effects(fault, sale_reached.into_iter().chain(injection.effects).collect()).await;
-
-        let mut effects = Effects::new(&before, &members, at);
-        let end = async {
-            let settled = async {
-                tokio::time::sleep(inject.lasts() + injection.extension).await;
-                inject.settle(executor).await
-            };
-            tokio::select! {
-                settled = settled => settled,
-                () = self.ends.cancel.cancelled() => Ok(None),
-                () = over.cancelled() => Ok(None),
-                // The sender is this injector's own.
-                _ = heal.changed() => Ok(None),
-            }
-        };
-        let settled = self.watch_until(end, fault, &mut effects).await;
-
-        let until = self.sink.now();
-        let mut healing =
-            if injection.works_while_healing { self.watch_until(injection.heal, fault, &mut effects).await } else { injection.heal.await };
-        let was_alone = began_alone && others.has_changed().is_ok_and(|has_changed| !has_changed);
-        drop(in_force);
-        drop(exclusion);
-        turn.healed();
-        drop(reservation);
-        let is_complete = healing.is_complete();
-        // Another fault may be meant to interrupt a step. Without one, the run did not measure what it was asked to.
-        if let Some(detail) = healing.undone_work().filter(|_| was_alone) {
-            let reason = InvalidReason::FaultAborted { detail: format!("{detail} (fault {}, {})", fault + 1, inject.name()) };
-            self.sink.record(Event::Invalid(Invalid { at: self.sink.now(), reason })).await;
-        }
-        let settled = settled.map(|seen| healing.effects.extend(seen));
-        let had_effect = had_effect_at_once || healing.effects.iter().any(|effect| inject.is_proved_by(effect));
-        // A restore is already in the history, because it must be there before any client reaches the new cluster.
-        healing.effects.retain(|effect| !matches!(effect, FaultEffect::Restored(_)));
-        self.record_effects(fault, healing.effects).await;
-        self.record(fault, self.sink.now(), FaultStage::Assessed(Assessment { from, until, had_effect, miss })).await;
-        let healed = self.sink.now();
-        let recovery = self.watch_until(self.recovery(&members, healed), fault, &mut effects).await;
-        self.has_given_up.fetch_or(recovery.is_err(), Ordering::Relaxed);
-        let (at, actions) = (self.sink.now(), healing.actions);
-        let stage = match recovery.and(settled) {
-            _ if !is_complete => FaultStage::NotRecovered { actions, reason: NotRecovered::HealingFailed },
-            Err(reason) => FaultStage::NotRecovered { actions, reason },
-            Ok(()) => FaultStage::Healed { actions, recovered_after: at.saturating_sub(healed) },
-        };
-        let is_recovered = matches!(stage, FaultStage::Healed { .. });
-        self.record(fault, at, stage).await;
-        is_recovered.then_some(Recovered { next: injection.next })
-    }
-
-    /// Waits for something and records meanwhile what the fault visibly causes.
-    async fn watch_until<T>(&self, end: impl Future<Output = T>, fault: u32, effects: &mut Effects) -> T {
-        let mut view = self.view.clone();
-        let mut end = pin!(end);
-        let mut is_sampled = true;
-        loop {
-            let ended = tokio::select! {
-                ended = &mut end => Some(ended),
-                changed = view.changed(), if is_sampled => {
-                    is_sampled = changed.is_ok();
-                    None
-                }
-            };
-            let new = effects.note(&view.borrow_and_update());
-            self.record_effects(fault, new).await;
-            if let Some(ended) = ended {
-                return ended;
-            }
-        }
-    }
-
-    /// Waits until these members follow a leader again. While other faults are in force etcd promises no recovery, so that
-    /// the time begins anew whenever one begins or is healed.
-    ///
-    /// # Errors
-    /// What was missing when the time was over.
-    async fn recovery(&self, members: &[MemberIndex], healed: Nanos) -> Result<(), NotRecovered> {
-        let mut view = self.view.clone();
-        let mut in_force = self.in_force.subscribe();
-        let mut has_ended = false;
-        loop {
-            let is_interrupted = self.ends.cancel.is_cancelled();
-            let limit =
-                self.executor.testbed.loading_time() + if is_interrupted || has_ended { SHORT_RECOVERY_TIMEOUT } else { RECOVERY_TIMEOUT };
-            let others = *in_force.borrow_and_update();
-            tokio::select! {
-                recovered = await_view(&mut view, limit, |view| view.healthy(members, healed)) => match recovered {
-                    Ok(_) => return Ok(()),
-                    Err(late) if !late.is_sampled => return Err(NotRecovered::NotSampled),
-                    Err(_) if others > 0 => {}
-                    Err(late) => return Err(NotRecovered::Unhealthy { missing: late.missing, waited: nanos(late.after) }),
-                },
-                // Another fault may start the member. The sender is this injector's own.
-                _ = in_force.changed() => has_ended = false,
-                _ = self.executor.testbed.await_any_exit(), if others == 0 && !has_ended => has_ended = true,
-                () = self.ends.cancel.cancelled(), if !is_interrupted => {}
             }
         }
     }

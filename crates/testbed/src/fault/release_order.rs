@@ -43,7 +43,7 @@ pub enum ReleaseOrderError {
     UnreachableVersion { fault: usize, to: u16, cluster: u16 },
     #[error(
         "fault {fault}, `{name}`, may leave a member with an etcd that cannot join the cluster or read its data, because an upgrade or a \
-         downgrade is under way. Move the fault to before or after those steps, and save any snapshot after a downgrade"
+         downgrade is in progress. Move the fault to before or after those steps, and save any snapshot after a downgrade"
     )]
     DuringUpgrade { fault: usize, name: &'static str },
     #[error(
