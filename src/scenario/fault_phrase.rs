@@ -13,7 +13,7 @@ use toml::{Table, Value};
 use super::ScenarioError;
 
 const FLAG: &str = "--fault";
-const EXAMPLE: &str = "for example, --fault 'kill leader at 25%' or --fault 'partition follower at 2s for 3s'";
+const EXAMPLE: &str = "for example, --fault 'kill leader at 25%' or --fault 'pause leader at 2s for 3s'";
 
 /// A fault that needs no settings but its target and its length, with the keys that a scenario has for those two.
 #[derive(Debug, PartialEq)]

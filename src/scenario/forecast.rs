@@ -5,7 +5,7 @@ use std::time::Duration;
 use itertools::Itertools as _;
 use ticketcd_base::settings::limits::EVENTS_MAX;
 use ticketcd_base::settings::types::Popularity;
-use ticketcd_base::settings::units::Target;
+use ticketcd_base::settings::units::{Share, Target};
 use ticketcd_history::fault::Miss;
 use ticketcd_history::names::StrategyName;
 use ticketcd_history::run_info::StockLayout;
@@ -109,14 +109,22 @@ impl Scenario {
         self.load.workload_settings().operations_to_sell_out(&self.workload_plan(0, &Keyspace::default()))
     }
 
-    /// How long a small machine needs for the whole stock without faults, if the buyers offer this many operations per second.
-    fn seconds_to_sell_out(&self, offered_rate: f64) -> f64 {
+    fn events_on_sale(&self) -> u32 {
+        self.dataset.listing().map_or(self.dataset.events, |listing| listing.events.len() as u32).min(EVENTS_MAX)
+    }
+
+    /// The orders per second that a small machine sells to these buyers with this strategy.
+    fn sales_rate(&self) -> f64 {
         let strategy = &self.load.strategy;
-        let events = self.dataset.listing().map_or(self.dataset.events, |listing| listing.events.len() as u32).min(EVENTS_MAX);
         let is_contested = strategy.layout() != StockLayout::Seated
             && !matches!(StrategyName::from(strategy.name()), StrategyName::Batched | StrategyName::Naive);
-        let of_events = if is_contested { f64::from(events) * CONTESTED_SALES_PER_SECOND } else { f64::INFINITY };
-        let sales_rate = SALES_PER_SECOND.min(of_events).min(f64::from(self.load.buyers) * SALES_PER_BUYER_AND_SECOND);
+        let of_events = if is_contested { f64::from(self.events_on_sale()) * CONTESTED_SALES_PER_SECOND } else { f64::INFINITY };
+        SALES_PER_SECOND.min(of_events).min(f64::from(self.load.buyers) * SALES_PER_BUYER_AND_SECOND)
+    }
+
+    /// How long a small machine needs for the whole stock without faults, if the buyers offer this many operations per second.
+    fn seconds_to_sell_out(&self, offered_rate: f64) -> f64 {
+        let events = self.events_on_sale();
         // The least popular event sells out last. Until then, most orders are quickly refused.
         let orders_per_sale = match self.dataset.popularity {
             Popularity::Zipf(exponent) => {
@@ -125,7 +133,7 @@ impl Scenario {
             Popularity::Uniform => 1.0,
         };
         let operations = self.operations_to_sell_out();
-        (operations / sales_rate).max(operations * orders_per_sale / offered_rate.min(ASSUMED_RATE))
+        (operations / self.sales_rate()).max(operations * orders_per_sale / offered_rate.min(ASSUMED_RATE))
     }
 
     fn sold_out_by_calibration(&self) -> Option<String> {
@@ -220,17 +228,26 @@ impl Scenario {
         None
     }
 
+    /// Warns of the first fault whose share the sale may not reach before the load's time is up.
     fn share_out_of_reach(&self, plan: &Plan) -> Option<String> {
         const PARTS: u64 = 1_000_000;
-        let offered = self.load.offered_rate().min(ASSUMED_RATE) * self.load.duration.0.as_secs_f64();
-        let reach = offered / self.operations_to_sell_out();
-        let beyond = plan.sale_points().filter(|(_, share)| share.of(PARTS) as f64 > reach * PARTS as f64);
-        let (index, share) = beyond.sorted_by_key(|(_, share)| *share).next()?;
-        Some(format!(
-            "The load will probably end before {share} of the tickets are sold, so fault {} would not come. Sell fewer tickets \
-             (--tickets), use a longer --duration, or give the fault a time.",
-            index + 1
-        ))
+        const REMEDY: &str = "Sell fewer tickets (--tickets), use a longer --duration, or give the fault a time.";
+        let duration = self.load.duration.0;
+        let offered_rate = self.load.offered_rate().min(ASSUMED_RATE);
+        let rate_needed = |share: Share| share.of(PARTS) as f64 / PARTS as f64 * self.operations_to_sell_out() / duration.as_secs_f64();
+        let in_order = plan.sale_points().sorted_by_key(|(_, share)| *share);
+        let (index, share) = in_order.into_iter().find(|(_, share)| rate_needed(*share) > offered_rate.min(self.sales_rate()))?;
+        let number = index + 1;
+        Some(if rate_needed(share) > offered_rate {
+            format!("The load will probably end before {share} of the tickets are sold, so fault {number} would not come. {REMEDY}")
+        } else {
+            format!(
+                "Fault {number} comes only if {share} of the tickets are sold within {}. That takes about {}, which a small machine may \
+                 not reach with these buyers and this strategy. {REMEDY}",
+                time(duration),
+                counted(rate_needed(share).ceil() as u64, "operation") + " per second"
+            )
+        })
     }
 }
 
@@ -244,6 +261,18 @@ mod tests {
         for embedded in library().iter().chain(LESSONS) {
             assert_eq!(load(embedded.name, &[]).unwrap().warnings(&RunKind::Workload), Vec::<String>::new(), "{}", embedded.name);
         }
+    }
+
+    #[test]
+    fn a_share_that_needs_a_fast_machine_gets_a_warning_with_the_rate_that_it_needs() {
+        let warnings = |tickets: u32| {
+            let fault = "fault=[{when.event.sold='50%',inject.kill.target='leader'}]".to_owned();
+            let overrides = [format!("dataset.tickets={tickets}"), "load.duration=10s".to_owned(), fault];
+            load("sale", &overrides).unwrap().warnings(&RunKind::Workload).concat()
+        };
+        // Half of 60,000 tickets are 20,000 orders, because an order is for one or two tickets.
+        assert!(warnings(60_000).contains("within 10 s. That takes about 2,000 operations per second"), "{}", warnings(60_000));
+        assert_eq!(warnings(6_000), "");
     }
 
     #[test]

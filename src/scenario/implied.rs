@@ -1,5 +1,5 @@
-//! Settings that a flag only implies, such as the backend for `--image`. They either give way to what the user has chosen, or the user is
-//! told that they have replaced it.
+//! Settings that a flag only implies, such as the backend for `--image`. They either give way to what the user has chosen, or a note says
+//! that they have replaced it.
 
 use ticketcd_base::terminal::announce_once;
 use toml::{Table, Value};

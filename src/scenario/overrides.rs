@@ -80,7 +80,7 @@ impl Override {
         Self { intent: Intent::UnlessChosen, ..self }
     }
 
-    /// Marks a setting that the flag implies, and cannot do without unless the scenario has one of the `tolerated` values. The user is told
+    /// Marks a setting that the flag implies, and cannot do without unless the scenario has one of the `tolerated` values. A note says
     /// if it replaces a value in their file.
     #[must_use]
     pub(crate) fn in_passing(self, tolerated: &'static [&'static str]) -> Self {

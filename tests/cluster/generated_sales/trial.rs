@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 use ticketcd_history::event::FaultStage;
 use ticketcd_history::fault::NotInjected;
 use ticketcd_judge::core::cause::Standing;
-use ticketcd_report::summary::verdict_word;
+use ticketcd_report::summary::{self, verdict_word};
 use ticketcd_report::{RunResult, RunVerdict};
 
 use super::printed::Printed;
@@ -91,7 +91,7 @@ fn carry_out(wish: &Wish, directory: &Path) -> Finding {
     let stdout = read(directory, "stdout");
 
     let mut flaws = false_violations(wish, &result);
-    flaws.extend(plan_not_carried_out(&result, &recount));
+    flaws.extend(plan_not_carried_out(&result, &recount, &unwrapped(&dry_run.stderr)));
     flaws.extend(different_stories(code, &result, &stdout, &run));
     flaws.extend(recount.disagreements_with_objective(wish, &result));
     for (output, printed) in
@@ -142,13 +142,15 @@ fn false_violations(wish: &Wish, result: &RunResult) -> Vec<String> {
     unexplained.map(|(finding, group)| format!("the check {} reports {} on stock etcd", finding.name, group.kind)).collect()
 }
 
-fn plan_not_carried_out(result: &RunResult, recount: &Recount) -> Vec<String> {
+fn plan_not_carried_out(result: &RunResult, recount: &Recount, warnings: &str) -> Vec<String> {
+    let was_foreseen = warnings.contains("of the tickets are sold");
+    // No dry run can know how much of the machine other programs will take.
+    let was_disturbed = summary::markdown(result).contains("| Disturbed |");
     let mut flaws = Vec::new();
     let mut was_too_slow = false;
     for event in &recount.faults {
         match &event.stage {
-            // No dry run can know how far a sale gets within this test's time limit.
-            FaultStage::NotInjected(NotInjected::SaleTooSlow { .. }) => was_too_slow = true,
+            FaultStage::NotInjected(NotInjected::SaleTooSlow { .. }) if was_foreseen || was_disturbed => was_too_slow = true,
             FaultStage::NotInjected(NotInjected::LoadOver | NotInjected::Interrupted | NotInjected::PreviousFailed) => {}
             FaultStage::NotInjected(reason) => flaws.push(format!("fault {} was not injected: {reason:?}", event.fault + 1)),
             // After Ctrl-C, the cluster gets only a few seconds.
