@@ -143,6 +143,7 @@ fn whole_run() -> RunResult {
         AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), leader_outage: outage(1.1), failed_requests: 63 };
     let fault = FaultResult {
         availability_during: None,
+        stall: None,
         sale_point: None,
         held_seconds: None,
         tickets_sold: None,
@@ -227,7 +228,7 @@ fn summary_of_an_interrupted_run() {
     let fault = FaultResult {
         kind: "kill".into(),
         target: "leader".to_owned(),
-        trouble: Some("the run was interrupted before the fault was due".to_owned()),
+        trouble: Some("the run was interrupted before the fault could begin".to_owned()),
         ..FaultResult::default()
     };
     let faults = vec![run.faults[0].clone(), fault];

@@ -77,7 +77,7 @@ async fn a_fault_after_the_programs_exit_leaves_the_verdict_unknown() {
     let (run, _) = begun(&["--set", r#"fault=[{at="9m",inject.pause={target="m1",for="1s"}}]"#], "").await;
     let ended = run.exit(0).await;
     assert_eq!(ended.code, Some(2));
-    assert!(ended.summary.contains("the load ended before the fault was due"));
+    assert!(ended.summary.contains("the load ended before the fault could begin"));
 }
 
 #[tokio::test]

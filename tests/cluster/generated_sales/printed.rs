@@ -73,8 +73,11 @@ pub fn numbers(text: &str) -> Vec<Number> {
 
 /// The first time that follows these words, in seconds.
 pub fn seconds_after(text: &str, words: &str) -> Option<Number> {
-    let mut rest = text.split_once(words)?.1.split_whitespace();
+    let (_, rest) = text.split_once(words)?;
+    let is_rounded_down = rest.trim_start().starts_with("at least");
+    let mut rest = rest.split_whitespace();
     let number = rest.find_map(Number::parse)?;
+    let number = if is_rounded_down { Number { value: number.value + number.rounding, ..number } } else { number };
     let scale = if rest.next()?.starts_with("ms") { 0.001 } else { 1.0 };
     Some(Number { value: number.value * scale, rounding: number.rounding * scale })
 }

@@ -371,14 +371,14 @@ impl Explain for FaultEffect {
 impl Explain for NotInjected {
     fn in_words(&self) -> String {
         match self {
-            Self::Interrupted => "the run was interrupted before the fault was due".to_owned(),
+            Self::Interrupted => "the run was interrupted before the fault could begin".to_owned(),
             Self::NotTriggered { occurred: 0, .. } => "the event that it waited for did not occur before the load ended".to_owned(),
             Self::NotTriggered { occurred, needed } => {
                 format!("it waited for {needed} events, and {occurred} occurred before the load ended")
             }
             Self::NoTarget { reason, waited } => format!("{} (waited {})", reason.in_words(), duration(*waited)),
             Self::SaleTooSlow { sold, needed } => {
-                format!("it waited for ticket {}, and the load ended with {} sold", count(*needed), count(*sold))
+                format!("it waited for ticket {}, but only {} had been sold when the load ended", count(*needed), count(*sold))
             }
             Self::NoAlarm { database_bytes } => format!(
                 "etcd raised no NOSPACE alarm before the load ended, because the database grew only to {} (set a lower \
@@ -386,8 +386,8 @@ impl Explain for NotInjected {
                 size(*database_bytes)
             ),
             Self::Failed { actions } => list(actions, "; "),
-            Self::PreviousFailed => "the cluster did not recover from the fault before it".to_owned(),
-            Self::LoadOver => "the load ended before the fault was due".to_owned(),
+            Self::PreviousFailed => "it had to follow a fault that was not injected, or from which the cluster did not recover".to_owned(),
+            Self::LoadOver => "the load ended before the fault could begin".to_owned(),
             Self::QuorumAtRisk(risk) => risk.to_string(),
         }
     }

@@ -180,7 +180,7 @@ impl<'run> Case<'run> {
         let nothing_sold = self.conditions.is_to_sell && load.sold_in_time() + load.accepted() == 0;
         // The advice to use a longer load would not help a sale that has stalled, but a failing script is worth reporting.
         let is_explained_by_stall = self.has_stalled() && load.rejected_because(RejectionCause::ScriptFailed) == 0;
-        if nothing_sold && self.statistics.interrupted && load.sold_out + load.rejected == 0 {
+        if nothing_sold && self.statistics.interrupted && (load.sold > 0 || load.sold_out + load.rejected == 0) {
             reasons.push(Statement::InterruptedBeforeFirstSale);
         } else if nothing_sold && !is_explained_by_stall {
             reasons.push(Statement::NothingSold(load));

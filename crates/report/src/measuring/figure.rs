@@ -47,8 +47,8 @@ pub(crate) enum Precision {
         /// Shed operations make a service time uncertain without giving it a lower bound, because they were never sent.
         is_lower_bound: bool,
         timeout: Timeout,
-        /// Whether the value includes the sold-out responses, because they raise it.
-        has_slow_refusals: bool,
+        /// If the value includes the sold-out responses, because they raise it: what it is without them.
+        without_refusals: Option<f64>,
     },
 }
 
@@ -211,7 +211,7 @@ impl Figure {
     }
 
     /// A time that is a lower bound must not be rounded up.
-    fn shown(&self) -> f64 {
+    pub(crate) fn shown(&self) -> f64 {
         let step = [(1e3, 100.0), (10.0, 1.0)].into_iter().find(|(from, _)| self.value >= *from).map_or(0.1, |(_, step)| step);
         if self.unit == Unit::Milliseconds && self.is_lower_bound() { (self.value / step + 1e-6).floor() * step } else { self.value }
     }

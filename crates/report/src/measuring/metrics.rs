@@ -176,7 +176,7 @@ impl Latencies<'_> {
             at_most: latencies.clone().at_most_with_errors(statistic).max(deciding.at_most(statistic)),
             is_lower_bound: deciding.is_lower_bound(statistic),
             timeout: self.timeout(),
-            has_slow_refusals: slower.is_some(),
+            without_refusals: slower.map(|_| latencies.at_least(statistic)),
         };
         Ok(self.figure(deciding.at_least(statistic), latencies.count(), statistic, precision))
     }
@@ -202,7 +202,7 @@ impl Latencies<'_> {
             at_most: members.values().map(at_most).fold(value, f64::max),
             is_lower_bound: timed().any(|(_, latencies)| latencies.is_lower_bound(statistic)),
             timeout: self.timeout(),
-            has_slow_refusals: false,
+            without_refusals: None,
         };
         Ok(Figure { member: Some(member.name()), ..self.figure(value, latencies.count(), statistic, precision) })
     }

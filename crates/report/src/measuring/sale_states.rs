@@ -8,6 +8,7 @@ use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::{DiskChange, FaultAction, ProcessOperation};
 use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::metrics::MetricsSample;
+use ticketcd_history::names::FaultKind;
 use ticketcd_history::protocol::{Message, MessageBody, ProtocolEvent, Step};
 use ticketcd_history::request::Request;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
@@ -31,6 +32,8 @@ pub(crate) struct SaleStates {
     /// The calls and the faults that prove a state if they succeed.
     calls: FxHashMap<CallId, CoveragePoint>,
     faults: BTreeMap<u32, Vec<CoveragePoint>>,
+    /// The faults that pause a member for only a few milliseconds at a time.
+    slow_cpus: BTreeSet<u32>,
     /// The compacted revision that each member has reported since the first sale. It shows the compactions that no client requested.
     compacted: BTreeMap<MemberIndex, Revision>,
     /// The states that the cluster has been in since the first sale, and those that a later sale has followed.
@@ -50,6 +53,9 @@ impl SaleStates {
     }
 
     pub(crate) fn observe(&mut self, event: &Event, has_purchase_in_flight: impl FnOnce() -> bool) {
+        if let Event::Fault(FaultEvent { fault, stage: FaultStage::Planned { kind: FaultKind::SlowCpu, .. }, .. }) = event {
+            self.slow_cpus.insert(*fault);
+        }
         let Some(last_sale) = self.last_sale else { return };
         match event {
             Event::Invoke(invoke) => match invoke.request {
@@ -82,8 +88,9 @@ impl SaleStates {
                         _ => None,
                     })
                 };
+                let stops_leader = hit(&[ProcessOperation::Pause]).any(|member| leader.is_some_and(|leader| leader.member == member));
                 let states = [
-                    (LeaderPaused, hit(&[ProcessOperation::Pause]).any(|member| leader.is_some_and(|leader| leader.member == member))),
+                    (LeaderPaused, stops_leader && !self.slow_cpus.contains(fault)),
                     (FullRestart, hit(&[ProcessOperation::Kill, ProcessOperation::Terminate]).count() >= self.members),
                     (PowerLoss, actions.iter().any(|action| matches!(action, FaultAction::Disk { change: DiskChange::PoweredOff, .. }))),
                 ];

@@ -73,6 +73,9 @@ pub struct FaultResult {
     /// The same in full, whichever fault was the cause, as objectives and comparisons use it. None if it equals `availability`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability_during: Option<AvailabilityResult>,
+    /// Why the clients saw a much longer write outage than the fault is charged with, if they did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall: Option<String>,
     /// Failed operations for which this fault is the likeliest cause. No operation is counted under two faults.
     #[serde(default)]
     pub failed_operations: Option<u64>,
@@ -112,6 +115,7 @@ impl FaultResult {
             .map(|step| step.summary.as_str())
             .filter(|summary| !summary.is_empty())
             .chain(self.sale_point.as_deref())
+            .chain(self.stall.as_deref())
             .chain(self.trouble.as_deref())
             .chain(self.untested.as_deref().or(idle))
     }

@@ -50,9 +50,11 @@ pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
     let has_slow_recovery = listed.iter().any(|(_, fault)| has_recovered_slowly(fault, result));
     // The shorter heading makes room, so that the table still fits 100 columns.
     let in_flight = if has_slow_recovery { "#in flight" } else { &format!("#{}s in flight", unit.noun) };
-    let columns: [Column<'_>; 8] = [
+    let columns: [Column<'_>; 9] = [
         ("#sold by then", is_by_sales, &|fault| fault.tickets_sold.map(count)),
-        ("#at", !is_by_sales, &|fault| Some(seconds(result.load.began_seconds + fault.start_seconds?))),
+        // A short summary has no other times to compare with, so it uses the clock of the scenario.
+        ("#into load", !is_by_sales && is_short, &|fault| fault.start_seconds.map(seconds)),
+        ("#at", !is_by_sales && !is_short, &|fault| Some(seconds(result.load.began_seconds + fault.start_seconds?))),
         ("#took", has_maintenance, &|fault| Some(milliseconds(fault.step.as_ref().filter(|step| step.seconds > 0.0)?.seconds * 1e3))),
         (in_flight, true, &|fault| fault.in_flight.map(unit.count).map(count)),
         ("#without leader", !is_short, &|fault| fault.without_leader().map(Outage::length)),

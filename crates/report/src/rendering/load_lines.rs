@@ -49,11 +49,13 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
     let load = &result.load;
     let mut lines = vec![("Tickets", Vec::from_iter(tickets(result))), ("Revenue", revenue(result))];
     if has_load(load) {
-        let afterwards = sale::afterwards(result, is_short);
+        let afterwards = sale::afterwards(result);
         let has_table_of_sale = result.has_faults() && is_timed_by_sales(result) && faults_in_a_line(result).is_none();
         let other_failures = load.all_failed().saturating_sub(load.order_counts().all_failed());
         let is_shown_elsewhere = is_short && (has_table_of_sale || load.failed_operations.is_some() && other_failures == 0);
         let mut outcomes = outcomes(load, afterwards.is_some());
+        let brief_tail = sale::brief_tail(result).filter(|_| is_short && afterwards.is_some());
+        outcomes[0].1.extend(brief_tail.clone());
         // The fault table counts these too, so without them it would not add up to any other line.
         if is_shown_elsewhere && other_failures > 0 {
             outcomes[0].1.push(format!("{} failed", counted(other_failures, "other operation")));
@@ -67,7 +69,7 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         let grants = grants_per_second(&result.latency, &Period::Steady).map(|grants| format!("locks granted: {}", rate(grants)));
         lines.push(("Throughput", speed.into_iter().chain(keys).chain(grants).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
-        lines.push((AFTERWARDS, Vec::from_iter(afterwards)));
+        lines.push((AFTERWARDS, Vec::from_iter(afterwards.filter(|_| brief_tail.is_none()))));
         let has_held = result.faults.iter().any(|fault| fault.held_seconds.is_some());
         lines.push((if has_held { "Staged" } else { "Resent" }, Vec::from_iter(staged(result))));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
@@ -207,8 +209,9 @@ fn tickets(result: &RunResult) -> Option<String> {
     let ending = sold_out(result).or(reserved).filter(|_| oversold(result).is_none());
     let race = BUYERS_FOR_LAST_SEATS.count_in(&result.checks).filter(|buyers| *buyers > 5);
     let race = race.map(|buyers| format!("{} raced for the last five seats", counted(buyers, "buyer")));
-    // "5,000 of 5,000" says that they are sold out, and both remarks would not fit on the line.
-    let ending = if tickets.types == 1 && race.is_some() { None } else { ending };
+    // "5,000 of 5,000" says that they are sold out. That it happened during a fault is news, but does not fit on the line beside the race.
+    let is_obvious = tickets.sold == tickets.stock && tickets.types_sold_out_in_faults == 0 && tickets.types_sold_out > 0;
+    let ending = if is_obvious || (race.is_some() && (tickets.types == 1 || tickets.sold == tickets.stock)) { None } else { ending };
     let unconfirmed = TICKETS_UNCONFIRMED.count_in(&result.checks);
     let unconfirmed = unconfirmed.map(|tickets| format!("{} more left the stock without a confirmation", count(tickets)));
     Some([format!("{sold}{net}{warm_up}")].into_iter().chain(unconfirmed).chain(ending).chain(race).join("; "))
@@ -345,7 +348,12 @@ pub(crate) fn throughput(load: &LoadResult) -> Option<(Metric, f64, String)> {
     };
     let late = if late > 0 { format!(", and {} more after the load had ended", count(late)) } else { String::new() };
     (load.accepted() == 0)
-        .then(|| (metric, per_second, format!("{} {verb} in {}{late}", counted(in_time, unit), seconds(load.rate_seconds()))))
+        .then(|| (metric, per_second, format!("{} {verb} in {}{late}", counted(in_time, unit), duration(load.rate_seconds()))))
+}
+
+/// A small sale can be over in less than a tenth of a second.
+fn duration(length_seconds: f64) -> String {
+    if length_seconds < 1.0 { milliseconds(length_seconds * 1e3) } else { seconds(length_seconds) }
 }
 
 /// What ticketcd itself did to the sale. Both count in the latency. A user's script decides for itself what it resends.
@@ -401,6 +409,13 @@ fn latency(result: &RunResult, is_short: bool) -> Vec<String> {
         // The shorter form keeps a short summary's latency on one line.
         None if is_short && has_errors && line.unmeasured.sold_out > 0 && line.unmeasured.declined == 0 => {
             Some(format!("refusals and {} are left out", counted(line.unmeasured.rejected, "error")))
+        }
+        // Otherwise the count would seem to contradict that of the failed operations.
+        None if has_errors && line.unmeasured.timed_out > 0 && line.unmeasured.declined == 0 => {
+            let refusals = if line.unmeasured.sold_out > 0 { "sold-out responses and " } else { "" };
+            let verb = if refusals.is_empty() && line.unmeasured.rejected == 1 { "is" } else { "are" };
+            let timeouts = if is_short { String::new() } else { format!(", but not {}", counted(line.unmeasured.timed_out, "timeout")) };
+            Some(format!("{refusals}{} {verb} left out{timeouts}", counted(line.unmeasured.rejected, "error")))
         }
         _ => line.unmeasured.left_out(),
     };
@@ -523,6 +538,6 @@ mod tests {
             })
         };
         assert_eq!(line(6).unwrap(), "6 of 10 sold, net of cancellations; sold out at one point");
-        assert_eq!(line(10).unwrap(), "10 of 10 sold, net of cancellations; sold out");
+        assert_eq!(line(10).unwrap(), "10 of 10 sold, net of cancellations");
     }
 }

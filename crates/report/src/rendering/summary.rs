@@ -538,7 +538,7 @@ impl<'run> Summary<'run> {
             Table::new(&["", "", "#count", "#p50", "#p95", "#p99", "#p99.9", "#max", if is_sale { "#sold/s" } else { "#per s" }]);
         // The steps of an upgrade and of a search have a table of their own.
         let few = result.faults.len() <= FAULTS_MAX && result.upgrade.is_empty() && result.capacity.is_none();
-        // Where every timed order was sold, the latency of the sold ones is that of all.
+        // Where every timed order was sold, a row for the sold ones would repeat the row for all orders.
         let says_more =
             |line: &LatencyLine| line.operation != Timed::SoldPurchase || result.load.sold + result.load.sold_out < result.load.orders();
         let shown = |line: &&LatencyLine| (line.phase.is_steady() && says_more(line)) || (few && line.operation == main);
@@ -766,13 +766,13 @@ mod tests {
             what_happened: "killed m2".to_owned(),
             ..FaultResult::default()
         };
-        let reason = Some("the run was interrupted before the fault was due".to_owned());
+        let reason = Some("the run was interrupted before the fault could begin".to_owned());
         let not_injected =
             FaultResult { start_seconds: None, end_seconds: None, what_happened: String::new(), trouble: reason, ..injected.clone() };
         let load = LoadResult { achieved: 1, began_seconds: 2.0, ..LoadResult::default() };
         let text = verbose(&RunResult { load, faults: vec![injected, not_injected], ..describe(RunInfo::default()) }, Screen::plain(120));
         assert!(text.contains("1     5.0 – 7.4    kill (leader): killed m2\n"), "{text}");
-        assert!(text.contains("2     not injected kill (leader): the run was interrupted before the fault was due\n"), "{text}");
+        assert!(text.contains("2     not injected kill (leader): the run was interrupted before the fault could begin\n"), "{text}");
     }
 
     #[test]

@@ -38,9 +38,11 @@ pub static CONFIRMED_BEYOND_STOCK: AnomalyKind =
         .with_details("Confirm an order only after its tickets have been taken from the stock.");
 pub static WRONG_AMOUNT: AnomalyKind = AnomalyKind::new("wrong_amount", "A buyer paid something other than the price of the tickets.")
     .with_details("Record each line with the price of a single ticket, exactly as the ticket has it.");
-pub static FALSE_SOLD_OUT: AnomalyKind =
-    AnomalyKind::new("false_sold_out", "A buyer was told \"sold out\", although all other orders together cannot have taken the tickets.")
-        .with_details("Answer \"sold out\" only if too few tickets are left, and return the tickets of failed orders.");
+pub static FALSE_SOLD_OUT: AnomalyKind = AnomalyKind::new(
+    "false_sold_out",
+    "An order was answered \"sold out\", although all other orders together cannot have taken the tickets.",
+)
+.with_details("Answer \"sold out\" only if too few tickets are left, and return the tickets of failed orders.");
 pub static SEAT_CONFIRMED_TWICE: AnomalyKind =
     AnomalyKind::new("seat_confirmed_twice", "Two buyers had a confirmation for the same seat at the same time.")
         .with_details("Confirm a seat only after a transaction has taken it on the condition that it was free.");

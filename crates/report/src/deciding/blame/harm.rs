@@ -183,7 +183,7 @@ fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
         _ if cause.is(&conservation::VANISHED_TICKETS) && is_of_sums => {
             format!("the stock of {types} fell by more than the orders explain")
         }
-        _ if cause.is(&conservation::VANISHED_TICKETS) => format!("tickets left the stock without being sold {often}"),
+        _ if cause.is(&conservation::VANISHED_TICKETS) => format!("tickets left the stock in a write that recorded no sale {often}"),
         _ if cause.is(&conservation::SURPLUS_TICKETS) && is_of_sums => format!("the stock of {types} is higher than the orders leave it"),
         _ if cause.is(&conservation::SURPLUS_TICKETS) => format!("the stock gained tickets that do not exist {often}"),
         _ if cause.is(&oversell::NEGATIVE_STOCK) && cause.is_from_outside(facts) => format!("the stock of {types} ended below zero"),

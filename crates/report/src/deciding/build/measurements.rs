@@ -16,7 +16,7 @@ use super::reading::{Observers, Record};
 use super::run::Run;
 use crate::deciding::result::TicketsResult;
 use crate::deciding::{capacity, long_run};
-use crate::measuring::availability::LoadAvailability;
+use crate::measuring::availability::{AvailabilityResult, LoadAvailability};
 use crate::measuring::coverage::Coverage;
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::drivers::DriverResult;
@@ -27,7 +27,7 @@ use crate::measuring::list_sizes::Lists;
 use crate::measuring::majority::WriteWithoutMajority;
 use crate::measuring::member_figures::{self, MemberFigures};
 use crate::measuring::member_outages::MemberOutage;
-use crate::measuring::outages::Charge;
+use crate::measuring::outages::{Charge, STRANDED};
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::series::{self, SecondResult};
@@ -36,6 +36,9 @@ use crate::measuring::statistics::{LoadResult, Statistics};
 use crate::measuring::upgrade::{self, UpgradeStepResult};
 use crate::measuring::watchers::WatchersResult;
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
+
+/// A shorter stall of the clients needs no remark.
+const STALL_SECONDS_MIN: f64 = 0.1;
 
 /// What happened in a run. A field without a comment becomes the field of the same name in the result.
 pub(super) struct Measurements {
@@ -241,6 +244,7 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
             start_seconds: fault.from.map(|from| timeline.seconds(from)),
             end_seconds: fault.until.map(|until| timeline.seconds(until)),
             without_sales_seconds: fault.from.and_then(|from| series::without_sales(&statistics.sales, from, fault.until)),
+            stall: stall(own_share[index].as_ref(), in_full[index].as_ref(), statistics),
             trouble: trouble(fault, statistics.interrupted),
             ..fault.described.clone()
         }
@@ -248,12 +252,21 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
     timeline.faults.iter().enumerate().map(describe).collect()
 }
 
-/// What went wrong with a fault. If one was not injected and the history gives no reason, the run was over before it was due.
+/// What went wrong with a fault. If one was not injected and the history gives no reason, the run was over before it could begin.
 fn trouble(fault: &FaultHistory, was_interrupted: bool) -> Option<String> {
     if fault.described.trouble.is_some() || fault.from.is_some() {
         return fault.described.trouble.clone();
     }
-    Some(format!("the run {} before the fault was due", if was_interrupted { "was interrupted" } else { "ended" }))
+    Some(format!("the run {} before the fault could begin", if was_interrupted { "was interrupted" } else { "ended" }))
+}
+
+/// Clients that all wait at a cut-off member see an outage, although the majority would have served them.
+fn stall(own_share: Option<&AvailabilityResult>, in_full: Option<&AvailabilityResult>, statistics: &Statistics) -> Option<String> {
+    let seen = in_full?.write_outage?;
+    let charged_seconds = own_share?.write_outage.map_or(0.0, |outage| outage.seconds);
+    let is_much_longer = seen.seconds >= 2.0 * charged_seconds && seen.seconds - charged_seconds >= STALL_SECONDS_MIN;
+    (is_much_longer && statistics.outages.is_mostly_stranded(&seen, &statistics.timeline))
+        .then(|| format!("no write succeeded for {}, but the table leaves that out, because {STRANDED}", seen.figure().with_unit()))
 }
 
 fn tickets(sales: &TicketSales, timeline: &Timeline) -> TicketsResult {

@@ -72,7 +72,7 @@ impl Claim {
                 format!("the {} members hold the same values for this run's keys", result.members.len())
             }
             Self::SameData => "all members hold the same data".to_owned(),
-            Self::KeptData => "the only member kept its data across a restart".to_owned(),
+            Self::KeptData => "the only member kept its data across the final restart".to_owned(),
         })
     }
 }
@@ -176,7 +176,7 @@ mod tests {
     fn a_single_member_agrees_with_nobody() {
         let mut result = judged(own());
         result.members.truncate(1);
-        assert_eq!(sentences(&result)[1], "Reads were linearizable, and the only member kept its data across a restart.");
+        assert_eq!(sentences(&result)[1], "Reads were linearizable, and the only member kept its data across the final restart.");
     }
 
     #[test]

@@ -176,7 +176,7 @@ impl fmt::Display for Statement<'_> {
                     .join(", ")
             ),
             Self::InterruptedBeforeFirstSale => {
-                out.write_str("The run was interrupted before anything was sold, so it did not test selling.")
+                out.write_str("The run was interrupted before any order of its measurement window was confirmed, so it tested too little.")
             }
             Self::NothingSold(load) if load.rejected_because(RejectionCause::ScriptFailed) > 0 => write!(
                 out,

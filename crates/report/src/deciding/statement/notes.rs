@@ -142,7 +142,7 @@ impl fmt::Display for Note<'_> {
             }
             Self::LeasesOmitted(reads) => write!(
                 out,
-                "{} of keys only returned leased keys without their leases. etcd does so from 3.7.0 on ({KEYS_WITHOUT_LEASES}), so that \
+                "{} with `keys_only` returned leased keys without their leases. etcd does so from 3.7.0 on ({KEYS_WITHOUT_LEASES}), so that \
                  is accepted unless every member is known to run an earlier release.",
                 counted(*reads, "read")
             ),

@@ -69,7 +69,9 @@ impl fmt::Display for Judged<'_> {
         // Only the upper end of its range can show that a figure is below the limit.
         let exact = || {
             let describe = |value| describe_value(value, limit, self.unit);
-            let least = describe(figure.value);
+            // A lower bound must not be rounded up, but one that is close to the limit gets more digits anyway.
+            let is_near_limit = with_unit(figure.value, self.unit) == with_unit(limit, self.unit);
+            let least = if is_near_limit { describe(figure.value) } else { with_unit(figure.shown(), self.unit) };
             match figure.range() {
                 _ if !figure.is_lower_bound() => least,
                 [_, most] if most >= limit => format!("at least {least}"),
@@ -79,9 +81,7 @@ impl fmt::Display for Judged<'_> {
         };
         let value = figure.bucket().map_or_else(exact, BucketBounds::in_words);
         let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
-        let has_slow_refusals = matches!(figure.precision, Precision::Operations { has_slow_refusals: true, .. });
-        let refusals = has_slow_refusals.then(|| "sold-out responses are included, because they were slower".to_owned());
-        let remarks = [self.doubt(figure), refusals, figure.unmeasured().left_out(), figure.caveat.map(str::to_owned)];
+        let remarks = [slow_refusals(figure), self.doubt(figure), figure.unmeasured().left_out(), figure.caveat.map(str::to_owned)];
         let remarks = remarks.into_iter().flatten().join("; ");
         let remarks = if remarks.is_empty() { remarks } else { format!(" ({remarks})") };
         let void = match self.void {
@@ -103,9 +103,19 @@ impl Judged<'_> {
             Some(least) => Some(format!("based on only {}, but operations_min is {}", samples?, count(least))),
             None if self.outcome == ObjectiveOutcome::Unknown => explain_unknown(&figure.precision),
             None if figure.is_lower_bound() => figure.unmeasured().lower_bounds(),
-            None => samples.filter(|_| figure.is_uncertain).map(|samples| format!("based on only {samples}")),
+            None => {
+                let others = if slow_refusals(figure).is_some() { " besides those responses" } else { "" };
+                samples.filter(|_| figure.is_uncertain).map(|samples| format!("based on only {samples}{others}"))
+            }
         }
     }
+}
+
+/// Why a figure is higher than the summary's latency, which leaves sold-out responses out.
+fn slow_refusals(figure: &Figure) -> Option<String> {
+    let Precision::Operations { without_refusals: Some(value), .. } = figure.precision else { return None };
+    let [with, without] = [figure.value, value].map(|value| Figure { value, is_uncertain: false, ..figure.clone() }.with_unit());
+    (with != without).then(|| format!("an objective also counts slow sold-out responses, and without them it was {without}"))
 }
 
 impl fmt::Display for NotMeasured {
@@ -151,8 +161,8 @@ fn explain_unknown(precision: &Precision) -> Option<String> {
             ("etcd's histogram is no more precise than that".to_owned(), format!("use {bounds} as the bound"))
         }
         Precision::AtLeast(unfinished) | Precision::UpTo(_, unfinished) => return explain_unfinished(unfinished),
-        Precision::Operations { unmeasured, has_slow_refusals, .. } if unmeasured.lower_bounds().is_none() => {
-            let ending = match (unmeasured.sold_out > 0 || *has_slow_refusals, unmeasured.rejected > 0) {
+        Precision::Operations { unmeasured, without_refusals, .. } if unmeasured.lower_bounds().is_none() => {
+            let ending = match (unmeasured.sold_out > 0 || without_refusals.is_some(), unmeasured.rejected > 0) {
                 (false, _) => "failed",
                 (true, false) => "found their tickets sold out; purchase.sold leaves those out",
                 (true, true) => "failed, or found their tickets sold out",

@@ -91,7 +91,7 @@ impl fmt::Display for Gap<'_> {
                 let (rate, share) = (rate(step.offered_per_second), percent(step.unsold_share_of_orders()));
                 write!(out, "at {rate}, {share} of the orders were refused as sold out or given up after conflicts")
             }
-            Self::Trouble(reason) => out.write_str(reason.unwrap_or("the run ended before the fault was due")),
+            Self::Trouble(reason) => out.write_str(reason.unwrap_or("the run ended before the fault could begin")),
             Self::AfterLoad => out.write_str("it came after the load had ended, so it does not count as tested"),
             Self::AfterSale => out.write_str("the sale was already over, so the fault could not interrupt it"),
             Self::NotSoldOut { sold, stock } => write!(out, "it ended with {} of {} sold", count(*sold), counted(*stock, "ticket")),

@@ -21,6 +21,7 @@ use self::ongoing::OngoingOutages;
 use self::tally::{Part, RECENT_SECONDS, Tallies, Tally};
 use crate::measuring::disk_latency::DiskHistogram;
 use crate::measuring::operations::{EndedOperation, Operations, Outcome, Sample};
+use crate::measuring::sale::REFUSALS_MIN;
 use crate::measuring::windows::SECOND;
 use crate::numbers::{precise_percent, seconds, with_unit};
 
@@ -44,6 +45,8 @@ pub struct EmergencyStop {
     second: u64,
     operations: Operations,
     has_orders: bool,
+    /// How many orders were answered "sold out" since the last sale.
+    refusals_in_a_row: usize,
     /// Followed only if an objective is about them.
     outages: Option<OngoingOutages>,
     /// The last readable sample of each member in the measurement window.
@@ -105,6 +108,7 @@ impl EmergencyStop {
             second: 0,
             operations: Operations::default(),
             has_orders: false,
+            refusals_in_a_row: 0,
             outages: has_outages.then(OngoingOutages::default),
             samples: BTreeMap::new(),
             breach: None,
@@ -148,10 +152,7 @@ impl EmergencyStop {
     fn count(&mut self, event: &Event) {
         self.outages.iter_mut().for_each(|outages| outages.observe(event));
         if let Some(ended) = self.operations.observe(event).filter(|ended| ended.is_counted) {
-            for watched in &mut self.watched {
-                let tally = watched.tally_of_ended(&ended, event, self.has_orders);
-                watched.operations.add(self.second, tally);
-            }
+            self.count_ended(&ended, event);
         }
         match event {
             Event::OrderPlaced(_) => self.has_orders = true,
@@ -167,6 +168,22 @@ impl EmergencyStop {
             Event::Phase(began) => self.is_over |= matches!(began.phase, Phase::LoadOver | Phase::Drain),
             Event::Metrics(sample) if self.began.is_some_and(|began| began <= sample.at) => self.count_metrics(sample),
             _ => {}
+        }
+    }
+
+    /// While tickets are sold, quick sold-out responses must not dilute the real orders. Once the shop only refuses, those responses are
+    /// the load that the cluster has to bear, and a single failure among them is no emergency.
+    fn count_ended(&mut self, ended: &EndedOperation, event: &Event) {
+        if ended.sample.sold {
+            self.refusals_in_a_row = 0;
+        }
+        self.refusals_in_a_row += usize::from(ended.sample.is_refusal());
+        let counts_only_if_slow = ended.sample.is_refusal() && self.refusals_in_a_row < REFUSALS_MIN;
+        for watched in &mut self.watched {
+            let tally = watched.tally_of_ended(ended, event, self.has_orders);
+            if !counts_only_if_slow || tally.bad.count > 0 {
+                watched.operations.add(self.second, tally);
+            }
         }
     }
 

@@ -8,7 +8,7 @@
 //! request that was sent earlier can still end the outage of an earlier fault.
 //!
 //! While every request of ticketcd's own load hangs at a member that was partitioned from the majority, it is the load that waits, not etcd: see
-//! `stranded`. Nor is it an outage if ticketcd itself is not running: see `own_pauses`.
+//! `stranded`. Nor is it an outage if ticketcd itself is not running, or holds all purchases back: see `own_pauses`.
 //!
 //! A user's program may be idle. Its outage begins with the first request that it sends after a success, unless a fault has silenced one
 //! that otherwise never pauses for a second: a client that cannot connect sends nothing.
@@ -18,6 +18,7 @@ mod own_pauses;
 mod service;
 mod stranded;
 
+use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
 use ticketcd_history::Nanos;
@@ -43,6 +44,8 @@ const TICK: Nanos = SECOND / 10;
 const UNFINISHED_MIN: Nanos = SECOND / 2;
 /// A gap of this many times the mean time between two requests is more than a pause.
 const UNUSUAL_FACTOR: u64 = 3;
+
+pub(crate) const STRANDED: &str = "all clients were waiting at members that were cut off from the majority";
 
 /// Gathers the availability of the counted load from the event stream.
 #[derive(Default)]
@@ -83,7 +86,7 @@ struct Context<'run> {
     disruptions: Disruptions,
     /// When the load was stranded although the majority had a leader. Ascending.
     stranded: Vec<Gap>,
-    /// When ticketcd was not running. Ascending.
+    /// When ticketcd was not running, or held all purchases back. Ascending.
     own_pauses: Vec<Gap>,
     /// A program's longest pause between successes, by [`Access`].
     longest_pauses: [Option<Nanos>; 2],
@@ -162,6 +165,7 @@ impl Outages {
             service.record_waiting(invoke.sent);
         }
         self.stranded.begin(invoke);
+        self.own_pauses.end_idling(invoke.sent);
     }
 
     fn end_request(&mut self, call: &Call, at: Nanos) {
@@ -170,6 +174,9 @@ impl Outages {
         {
             self.stranded.end(&call.invoke, at);
             self.services[access as usize].in_flight -= 1;
+            if self.services.iter().all(|service| service.in_flight == 0) {
+                self.own_pauses.begin_idling(at);
+            }
         }
     }
 
@@ -240,14 +247,17 @@ impl Outages {
 
     /// Why the fault table may show less than this outage.
     pub(crate) fn caveat(&self, outage: &Outage, timeline: &Timeline) -> Option<&'static str> {
+        self.is_mostly_stranded(outage, timeline).then_some(STRANDED)
+    }
+
+    pub(crate) fn is_mostly_stranded(&self, outage: &Outage, timeline: &Timeline) -> bool {
         let since_start = |time: Gap| (timeline.seconds(time.began).max(outage.start_seconds), timeline.seconds(time.ended));
         // Its length leaves out ticketcd's own pauses.
         let pauses = self.own_pauses.between_faults(timeline).into_iter().map(since_start);
         let lengthen = |end: f64, (began, ended): (f64, f64)| if began < end { end + (ended - began).max(0.0) } else { end };
         let end = pauses.fold(outage.start_seconds + outage.seconds, lengthen);
         let overlap = |(began, ended): (f64, f64)| ended.min(end) - began;
-        let is_mostly_stranded = self.stranded.times().map(since_start).any(|time| overlap(time) > outage.seconds / 2.0);
-        is_mostly_stranded.then_some("all clients were waiting at members that were cut off from the majority")
+        self.stranded.times().map(since_start).any(|time| overlap(time) > outage.seconds / 2.0)
     }
 
     /// The availability during each fault of the plan; none for a fault that was not injected.
@@ -264,7 +274,7 @@ impl Outages {
         let is_excused = charge == Charge::Share && !self.is_of_program;
         let stranded = self.stranded.times().filter(|_| is_excused).flat_map(|time| time.without(&leaderless));
         let stranded = stranded.filter(|time| time.length() > 0).collect();
-        let own_pauses = self.own_pauses.between_faults(timeline);
+        let own_pauses = self.own_pauses.all(timeline, &leaderless);
         Context { charge, stranded, own_pauses, longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
     }
 
@@ -418,7 +428,8 @@ fn longest_outage(
 }
 
 /// The part of a gap that a fault is charged with, where faults overlap. A fault that cannot stop the quorum leaves the gap to one
-/// that can. A fault that the cluster was surviving is charged only until the next one began.
+/// that can, and so does one that only slows the cluster down. A fault that the cluster was surviving is charged only until the next one began, and one that began in the middle of another
+/// fault's outage only from its own beginning.
 fn share_of_fault(gap: Gap, fault: usize, timeline: &Timeline) -> Option<Gap> {
     // Most gaps are the ordinary pauses between two requests.
     if gap.length() < TICK {
@@ -426,14 +437,23 @@ fn share_of_fault(gap: Gap, fault: usize, timeline: &Timeline) -> Option<Gap> {
     }
     let own = &timeline.faults[fault];
     let others = timeline.active(gap.began, gap.ended).filter(|(other, _)| *other != fault).map(|(_, other)| other);
-    let mut rivals = others.filter(|other| other.can_stop_quorum);
+    let rivals = others.filter(|other| other.can_stop_quorum).collect_vec();
     if !own.can_stop_quorum {
-        return rivals.all(|rival| rival.only_slows() && rival.from < Some(gap.began)).then_some(gap);
+        return rivals.iter().all(|rival| rival.only_slows() && rival.from < Some(gap.began)).then_some(gap);
     }
+    if own.only_slows() && rivals.iter().any(|rival| !rival.only_slows()) {
+        return None;
+    }
+    let has_earlier_cause = |from: &Nanos| {
+        let is_well_before = |earlier: Nanos| earlier.saturating_add(TICK) < *from;
+        is_well_before(gap.began)
+            && timeline.active(gap.began, *from).any(|(_, other)| other.can_stop_quorum && other.from.is_some_and(is_well_before))
+    };
+    let gap = Gap { began: own.from.filter(has_earlier_cause).map_or(gap.began, |from| from.min(gap.ended)), ..gap };
     let survived_since = own.from.filter(|from| *from < gap.began).map_or(Nanos::MAX, |from| from.saturating_add(TICK));
     // A fault can take a moment to have its effect, so the gap may begin a little after it.
     let has_begun_gap = |from: &Nanos| *from >= survived_since && from.saturating_add(SECOND) >= gap.began;
-    let next = rivals.filter_map(|rival| rival.from).filter(has_begun_gap).min();
+    let next = rivals.iter().filter_map(|rival| rival.from).filter(has_begun_gap).min();
     Some(Gap { ended: next.map_or(gap.ended, |from| from.max(gap.began)), ..gap })
 }
 

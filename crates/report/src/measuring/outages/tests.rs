@@ -3,7 +3,7 @@ use ticketcd_history::annotation::QueryClosed;
 use ticketcd_history::call::CallId;
 use ticketcd_history::driver::Paused;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
-use ticketcd_history::fault::{FaultTarget, Leadership, ProcessOperation, TargetRole};
+use ticketcd_history::fault::{FaultEffect, FaultTarget, Leadership, ProcessOperation, TargetRole};
 use ticketcd_history::metrics::HostSample;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Put, Range, Response, ResponseBody};
@@ -589,4 +589,39 @@ fn an_outage_counts_on_both_sides_of_a_pause_of_ticketcd() {
     load.serve(put, 9_000, 10_000);
     load.events.push((6_000, own_pause(4_500, 6_000)));
     assert_eq!(figures(&load.statistics(), "steady").0, Some(6_500));
+}
+
+#[test]
+fn a_hold_for_the_next_fault_is_no_outage_unless_a_request_was_waiting_or_there_was_no_leader() {
+    let outage = |is_held: bool, has_waiting_write: bool, has_leader: bool| {
+        let mut load = Load::default();
+        load.serve(put, 10, 3_200);
+        load.serve(put, 4_410, 10_000);
+        load.fault_on(&[if has_leader { 1 } else { 0 }], 3_000, 4_300);
+        load.report(0, 3_200, Some((1, 2)));
+        load.report(3_400, 4_200, has_leader.then_some((1, 2)));
+        load.report(4_400, 10_000, Some(if has_leader { (1, 2) } else { (2, 3) }));
+        if has_waiting_write {
+            load.call(put(), (3_199, 4_405), ok(), false);
+        }
+        if is_held {
+            let stage = FaultStage::Effect(FaultEffect::HeldInVain { held: 1_200 * MILLISECOND });
+            load.events.push((4_409, Event::Fault(FaultEvent { fault: 1, at: 4_409 * MILLISECOND, stage })));
+        }
+        let statistics = load.statistics();
+        figures(&statistics, "during fault 1").0.unwrap()
+    };
+    assert_eq!([outage(true, false, true), outage(false, false, true), outage(true, true, true)], [10, 1_210, 1_205]);
+    assert!(outage(true, false, false) >= 1_000);
+}
+
+#[test]
+fn a_fault_is_not_charged_with_the_outage_before_it() {
+    let mut load = Load::default();
+    load.serve(put, 10, 3_000);
+    load.fault(3_000, 6_000);
+    load.fault(5_500, 6_500);
+    load.serve(put, 6_000, 10_000);
+    let statistics = load.statistics();
+    assert_eq!(["during fault 1", "during fault 2"].map(|window| figures(&statistics, window).0), [Some(3_000), Some(500)]);
 }

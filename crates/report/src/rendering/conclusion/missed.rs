@@ -6,11 +6,14 @@ use ticketcd_base::settings::period::{Period, When};
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
-use crate::measuring::bottleneck::{disturbance, has_saturated_thread};
+use crate::measuring::bottleneck::{LimitKind, disturbance, has_saturated_thread};
 use crate::measuring::latency::{LatencyLine, line_of};
 
 /// Timers decide how long an outage lasts or how late a lease expires. Waiting for a CPU adds no more than this to them.
 const SCHEDULING_DELAY_MS: f64 = 1_000.0;
+
+/// Fewer operations before the first fault say nothing about the latency without faults.
+const OPERATIONS_MIN: u64 = 20;
 
 /// A missed objective whose metric, figure and bound are known.
 struct Miss<'run> {
@@ -35,6 +38,7 @@ pub(super) fn advice(result: &RunResult) -> String {
         _ if has_saturated_thread(&result.resources) => {
             "ticketcd itself was the bottleneck, so lower the load or give it a faster CPU before you draw conclusions about etcd."
         }
+        _ if is_due_to_contention(&misses, result) => "The buyers mostly waited for each other, so try another --strategy or fewer buyers.",
         Some(share) if misses.iter().all(|miss| miss.may_be_due_to_others(share, result)) => {
             "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions."
         }
@@ -46,6 +50,13 @@ pub(super) fn advice(result: &RunResult) -> String {
         _ => "The timeline in the report shows when the cluster fell behind, and --verbose shows the latency around each fault.",
     };
     advice.to_owned()
+}
+
+/// Whether buyers who compete for the same keys set the pace of a sale, and no fault can explain the misses instead.
+fn is_due_to_contention(misses: &[Miss<'_>], result: &RunResult) -> bool {
+    let is_about_pace = |miss: &Miss<'_>| matches!(miss.metric, Metric::Latency { .. } | Metric::PurchasesPerSecond);
+    let is_contended = result.is_sale() && matches!(result.limited_by.by, LimitKind::Conflicts | LimitKind::Lock);
+    is_contended && misses.iter().all(|miss| is_about_pace(miss) && (result.faults.is_empty() || miss.was_missed_before_faults(result)))
 }
 
 impl<'run> Miss<'run> {
@@ -81,7 +92,7 @@ impl<'run> Miss<'run> {
     /// Whether it is a latency that certainly exceeded its bound before the first fault. An operation belongs to the phase in which it
     /// was due, so those that the fault caught in flight are in that line too, and must be allowed for.
     fn was_missed_before_faults(&self, result: &RunResult) -> bool {
-        let Some((line, statistic)) = self.before(1, result) else { return false };
+        let Some((line, statistic)) = self.before(1, result).filter(|(line, _)| line.count >= OPERATIONS_MIN) else { return false };
         let in_flight = result.faults.first().and_then(|fault| fault.in_flight).unwrap_or_default();
         let caught_share = in_flight.orders.max(in_flight.requests) as f64 / line.count.max(1) as f64;
         let tail_share = |statistic: Statistic| statistic.quantile().map(|quantile| 1.0 - quantile);
@@ -102,7 +113,13 @@ impl<'run> Miss<'run> {
                 let is_below_network = result.peer_round_trip.is_some_and(|added| self.bound <= added.shortest_ns as f64 / 1e6);
                 // The other programs ran before the first fault too.
                 let before = line_of(&result.latency, operation, &Period::Fault(When::Before, 1), clock).map(|line| line.figure(statistic));
-                !is_below_network && before.is_none_or(|before| before.is_lower_bound() || before.value >= self.bound)
+                let outages = result
+                    .faults
+                    .iter()
+                    .filter_map(|fault| fault.availability_during.as_ref().or(fault.availability.as_ref())?.write_outage);
+                let longest_outage_ms = outages.map(|outage| outage.seconds * 1e3).fold(0.0, f64::max);
+                let is_due_to_fault = longest_outage_ms >= self.bound.max(SCHEDULING_DELAY_MS);
+                !is_below_network && !is_due_to_fault && before.is_none_or(|before| before.is_lower_bound() || before.value >= self.bound)
             }
             Metric::FailedShare | Metric::UnknownShare | Metric::FailedRequests => {
                 2 * result.unexplained_failures() >= result.load.all_failed()

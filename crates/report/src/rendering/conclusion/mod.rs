@@ -153,7 +153,9 @@ fn invalid(result: &RunResult) -> Conclusion<'_> {
     }
     let mut conclusion = with_reasons("The run did not go as planned, so it shows nothing about the cluster.", &result.reasons);
     let has_logs = result.members.iter().any(|member| member.log.is_some());
-    let logs = if has_logs { " If a member failed, its log is in the run directory, under members/." } else { "" };
+    // A fault that was never injected has its own advice.
+    let has_missed_fault = result.load.seconds > 0.0 && result.faults.iter().any(|fault| fault.start_seconds.is_none());
+    let logs = if has_logs && !has_missed_fault { " If a member failed, its log is in the run directory, under members/." } else { "" };
     conclusion.advice.push(format!("Remove the cause above and run again; docs/troubleshooting.md explains each cause.{logs}"));
     conclusion
 }

@@ -1,5 +1,6 @@
 //! Sales whose true figures follow from arithmetic, and that sold-out responses, a script or Ctrl-C could distort.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
@@ -12,6 +13,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 use super::agreement::assert_metrics_agree;
 use super::history::{History, MS, Run, refusal, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
+use crate::measuring::emergency_stop::EmergencyStop;
 use crate::rendering::summary;
 use crate::testing::done_to;
 
@@ -120,7 +122,32 @@ fn a_slow_refusal_still_counts_against_a_bound() {
     refuse(&mut history, (0..10).map(|number| number * MS), 3_000 * MS);
     let run = history.into_run();
     assert_outcomes(&run, &[("purchase.response.p99 below 2s", Missed), ("purchase.sold.response.p99 below 2s", Met)]);
-    assert!(run.decide("purchase.response.p99 below 2s").sentence.contains("sold-out responses are included"));
+    assert!(run.decide("purchase.response.p99 below 2s").sentence.contains("slow sold-out responses, and without them it was 1.0 s"));
+}
+
+#[test]
+fn quick_refusals_keep_no_emergency_stop_from_seeing_the_real_orders() {
+    let stops = |condition: &str, history: &History| {
+        let objective = toml::from_str(&format!("{condition}\nabort = true")).unwrap();
+        let mut stop = EmergencyStop::new(&[objective]).unwrap();
+        history.events.iter().sorted_by_key(|event| event.time()).any(|event| stop.observe(event).is_some())
+    };
+    let failures = "metric = 'failed_share'\nbelow = '5%'";
+    // For each slow sale there is one failure, and 200 refusals for another event.
+    let mut troubled = History::lasting(10_000 * MS);
+    for due in (0..60).map(|number| number * 100 * MS) {
+        troubled.order(due, due + 1_000 * MS, SOLD, &[], true);
+        troubled.order(due, due + MS, rejected(RejectionCause::Unavailable, "down"), &[refusal()], true);
+    }
+    refuse(&mut troubled, (0..12_000).map(|number| 1_000 * MS + number * MS / 2), MS);
+    assert!(stops(failures, &troubled) && stops("metric = 'purchase.response.p99'\nbelow = '500ms'", &troubled));
+
+    let mut sold_out = sale();
+    refuse(&mut sold_out, (0..7_000).map(|number| (2_001 + number) * MS), MS);
+    for due in (0..30).map(|number| (3_000 + number * 200) * MS) {
+        sold_out.order(due, due + MS, rejected(RejectionCause::Unavailable, "down"), &[refusal()], true);
+    }
+    assert!(!stops(failures, &sold_out));
 }
 
 #[test]

@@ -1,11 +1,14 @@
 //! The lines that explain a sale's figures: the load that they leave out, and settings that spoilt the sale.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
 
+use super::duration;
 use crate::deciding::result::RunResult;
 use crate::deciding::statement::notes::Note;
 use crate::measuring::failure_causes::{FailureCause, FailureGroup};
-use crate::numbers::{counted, list, milliseconds, seconds};
+use crate::measuring::windows::FaultResult;
+use crate::numbers::{counted, list};
 
 /// Conflicts have spoilt a sale if this share of its orders gave up. Some do in any sale with contention.
 const GAVE_UP_SHARE: f64 = 0.25;
@@ -13,14 +16,10 @@ const GAVE_UP_SHARE: f64 = 0.25;
 /// Pinned buyers have spoilt a sale if they cost this share of its orders.
 const PINNED_SHARE: f64 = 0.1;
 
-/// The load after the last sale. A short summary leaves out the brief tail of a load that was set to end at the sell-out, and counts
-/// its orders with the others.
-pub(super) fn afterwards(result: &RunResult, is_short: bool) -> Option<String> {
+/// The load after the last sale.
+pub(super) fn afterwards(result: &RunResult) -> Option<String> {
     let load = &result.load;
     let sale = load.sale?;
-    if is_short && result.notes.contains(&Note::SoldOut.to_string()) {
-        return None;
-    }
     let orders = load.order_counts().without(&sale.orders);
     let failed = load.all_failed().saturating_sub(sale.counts.outcomes.failed());
     let other_failures = failed.saturating_sub(orders.all_failed());
@@ -38,8 +37,15 @@ pub(super) fn afterwards(result: &RunResult, is_short: bool) -> Option<String> {
         parts.push(counted(shed, "shed operation"));
     }
     let idle_seconds = load.seconds_after_sale();
-    let length = if idle_seconds < 1.0 { milliseconds(idle_seconds * 1e3) } else { seconds(idle_seconds) };
+    let length = duration(idle_seconds);
     (idle_seconds > 0.0 && !parts.is_empty()).then(|| format!("{length} with nothing to sell: {}", list(parts.iter(), "and")))
+}
+
+/// The same in a few words, if the load was set to end at the sell-out and its last orders are all there is to say.
+pub(super) fn brief_tail(result: &RunResult) -> Option<String> {
+    let orders = result.load.order_counts().without(&result.load.sale?.orders);
+    let is_brief = result.notes.contains(&Note::SoldOut.to_string()) && result.load.shed == 0;
+    (is_brief && orders.total() > 0).then(|| format!("afterwards: {}", orders.unsold().join(", ")))
 }
 
 /// Whether a cause has cost at least a share of the orders that were not answered "sold out".
@@ -66,7 +72,8 @@ pub(super) fn pinned(result: &RunResult) -> Option<String> {
         let fault = group.fault.and_then(|number| result.faults.get(number.checked_sub(1)?));
         let (Some(fault), Some(member)) = (fault, &group.member) else { return false };
         // Without a quorum, no other member could have served them either.
-        fault.members.contains(member) && 2 * fault.members.len() < result.members.len()
+        let hit = result.faults.iter().filter(|other| overlap(fault, other)).flat_map(|other| &other.members);
+        fault.members.contains(member) && 2 * hit.unique().count() < result.members.len()
     };
     let groups = || result.load.failures.iter().filter(is_at_hit_member);
     let failed: u64 = groups().map(|group| group.operations).sum();
@@ -78,4 +85,10 @@ pub(super) fn pinned(result: &RunResult) -> Option<String> {
     let cause = if while_down == failed { "was down" } else { "a fault had hit" };
     let advice = if 2 * while_down > failed { "; try --set load.members=failover" } else { "" };
     Some(format!("{} failed because buyers stayed with a member that {cause}{advice}", counted(failed, "operation")))
+}
+
+fn overlap(one: &FaultResult, other: &FaultResult) -> bool {
+    let began_before_end =
+        |fault: &FaultResult, of: &FaultResult| fault.start_seconds.is_some_and(|start| of.end_seconds.is_none_or(|end| start <= end));
+    began_before_end(one, other) && began_before_end(other, one)
 }
