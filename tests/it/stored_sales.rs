@@ -1,0 +1,76 @@
+//! Recordings of real sales, each of a kind that is easy to describe wrongly. `ticketcd rerun` runs one of them again.
+
+use std::path::Path;
+
+use crate::support::{ticketcd, unwrapped};
+
+/// Checks a stored sale, and returns its summary with single spaces between the words.
+fn summary(name: &str, exit_code: i32) -> String {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/stored_sales").join(name);
+    let output = ticketcd(&["check"]).arg(directory).env("COLUMNS", "1000").env_remove("GITHUB_STEP_SUMMARY").run();
+    output.expect_code(exit_code);
+    unwrapped(&output.stdout)
+}
+
+#[track_caller]
+fn assert_says(summary: &str, phrases: &[&str]) {
+    for phrase in phrases {
+        assert!(summary.contains(phrase), "{phrase:?} is not in: {summary}");
+    }
+}
+
+#[test]
+fn the_load_after_the_sell_out_is_in_no_rate() {
+    assert_says(&summary("runs-on", 0), &["Orders 14 sold", "14 orders sold in 3.0 s", "5.0 s with nothing to sell: 247 more sold-out"]);
+}
+
+#[test]
+fn orders_that_time_out_in_a_partition_belong_to_it() {
+    let summary = summary("timeouts-in-partition", 3);
+    assert_says(&summary, &["26 of 45 operations (58%", "1 partition follower m1 5 1 – 84 ms 26"]);
+    assert!(!summary.contains("not due to a fault"), "{summary}");
+}
+
+#[test]
+fn writes_between_two_faults_separate_their_outages() {
+    assert_says(&summary("two-outages", 0), &["1 kill leader m1 19 1 3.0 s 0", "2 partition leader m3 24 2 3.0 s 0"]);
+}
+
+#[test]
+fn the_hold_for_a_fault_is_not_the_outage_of_the_fault_before_it() {
+    assert_says(&summary("hold-between-faults", 0), &["held up to 1.2 s for fault 2", "1 kill follower m3 42 1 113 ms"]);
+}
+
+#[test]
+fn a_slow_link_is_not_charged_with_the_outage_of_a_power_loss() {
+    let summary = summary("fault-in-an-outage", 0);
+    assert_says(&summary, &["2 power loss all 2.5 s 53 3.5 s 272", "272 failed", "122 errors are left out"]);
+    assert_eq!(summary.matches("3.5 s").count(), 1, "{summary}");
+}
+
+#[test]
+fn buyers_who_all_wait_at_a_partitioned_member_are_mentioned() {
+    assert_says(&summary("stranded-buyers", 3), &["Fault 1: no write succeeded for 1.0 s", "without them it was 1.0 s", "p99 ~1.0 s"]);
+}
+
+#[test]
+fn an_objective_rounds_a_lower_bound_down_like_the_latency() {
+    assert_says(&summary("lock-waits", 3), &["purchase.response.p99 was at least 5.8 s", "max at least 5.8 s"]);
+}
+
+#[test]
+fn a_freeze_of_ticketcd_is_no_outage() {
+    assert_says(&summary("frozen", 2), &["outage.write.max was 49 ms", "ticketcd itself was frozen for 941 ms"]);
+}
+
+#[test]
+fn orders_that_are_sold_after_ctrl_c_are_not_denied() {
+    assert_says(&summary("interrupted", 2), &["before any order of its measurement window was confirmed", "9 sold + 9 unfinished"]);
+}
+
+#[test]
+fn a_sale_that_is_too_slow_for_its_faults_blames_no_member() {
+    let summary = summary("too-slow", 4);
+    assert_says(&summary, &["only 12 had been sold", "Fault 2: it had to follow a fault that was not injected"]);
+    assert!(!summary.contains("If a member failed"), "{summary}");
+}
