@@ -126,6 +126,8 @@ pub struct Injection {
     pub effects: Vec<FaultEffect>,
     /// By how much it lasts longer than its settings say.
     pub extension: Duration,
+    /// For how long it had been in force when its injection returned. That counts towards its length.
+    pub head_start: Duration,
     /// Undoes the fault, from when it is first awaited.
     pub heal: Pending<'static, Healing>,
     /// Whether `heal` is the very work that the fault stands for, and so disturbs the members, as a defragmentation does.
@@ -141,7 +143,16 @@ impl Injection {
     }
 
     pub fn new(members: Vec<MemberIndex>, actions: Vec<FaultAction>, effects: Vec<FaultEffect>, heal: Pending<'static, Healing>) -> Self {
-        Self { members, actions, effects, extension: Duration::ZERO, heal, works_while_healing: false, next: None }
+        Self {
+            members,
+            actions,
+            effects,
+            extension: Duration::ZERO,
+            head_start: Duration::ZERO,
+            heal,
+            works_while_healing: false,
+            next: None,
+        }
     }
 }
 

@@ -63,6 +63,10 @@ impl Fault for MoveLeader {
         Facts { aim: Aim::Serving(self.to), lasts: Duration::ZERO, needs: &[Capability::MoveLeader], footprint: None }
     }
 
+    fn interference(&self) -> Interference {
+        Interference::Handover
+    }
+
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
             // The settings were checked: it is one.

@@ -384,8 +384,10 @@ async fn crash(executor: FaultExecutor, members: Vec<MemberIndex>, every: Durati
 
 /// Pauses members and lets them run in turn, until it is healed.
 async fn pause(executor: FaultExecutor, members: Vec<MemberIndex>, paused: Duration, running: Duration) -> Injected {
-    let injection = injection_from_actions(&executor, executor.each(&members, ProcessOperation::Pause).await)?;
+    let injection = injection_from_actions(&executor, executor.all(&members, ProcessOperation::Pause).await)?;
     let members = injection.members.clone();
+    let controls = members.iter().filter_map(|member| executor.testbed.member(*member).ok());
+    let head_start = controls.map(|control| control.pause_confirmation()).max().unwrap_or_default();
     let heal = spawn_until_healed(|stop| async move {
         // How often the operating system showed each member paused, and for how long: not what was asked for.
         let mut shown: BTreeMap<MemberIndex, (u32, Nanos)> = BTreeMap::new();
@@ -401,7 +403,7 @@ async fn pause(executor: FaultExecutor, members: Vec<MemberIndex>, paused: Durat
                     if let Ok(control) = executor.testbed.member(*member)
                         && control.is_paused().await == Some(true)
                     {
-                        seen_paused.insert(*member, nanos(since.elapsed()));
+                        seen_paused.insert(*member, nanos(head_start + since.elapsed()));
                     }
                 }
             }
@@ -417,8 +419,8 @@ async fn pause(executor: FaultExecutor, members: Vec<MemberIndex>, paused: Durat
                 return Healing { actions: resumed.into_iter().map(FaultAction::Process).collect(), effects };
             }
             // One whose process has ended meanwhile is paused again when it is back.
-            executor.each(&members, ProcessOperation::Pause).await;
+            executor.all(&members, ProcessOperation::Pause).await;
         }
     });
-    Ok(Injection { heal, ..injection })
+    Ok(Injection { heal, head_start, ..injection })
 }

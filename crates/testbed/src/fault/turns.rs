@@ -30,6 +30,8 @@ pub enum Interference {
     Processes,
     /// It is an operation that needs its members to stay as they are, such as a defragmentation.
     Operation,
+    /// It transfers the leadership. If that cannot finish, the leader drops all proposals for an election timeout.
+    Handover,
     /// It saves a snapshot.
     Backup,
     /// It is a step of an upgrade or a downgrade.
@@ -60,9 +62,10 @@ impl Interference {
         match (self, other) {
             (Self::None, _) | (_, Self::None) => false,
             (_, Self::Membership | Self::Procedure | Self::Recovery) | (Self::Procedure, _) => true,
+            (Self::Handover, Self::Links) | (Self::Links, Self::Handover) => true,
             (Self::Links, _) | (_, Self::Links) => false,
             (Self::Membership, _) | (_, Self::Backup) => true,
-            (Self::Recovery, Self::Operation | Self::Upgrade) | (Self::Backup | Self::Upgrade, Self::Upgrade) => true,
+            (Self::Recovery, Self::Operation | Self::Handover | Self::Upgrade) | (Self::Backup | Self::Upgrade, Self::Upgrade) => true,
             _ => false,
         }
     }
@@ -108,7 +111,9 @@ impl Entry {
             // A recovery must not meet a shutdown or a power loss half-way.
             (Interference::Processes, Stage::Injecting) => Interference::Operation,
             // The cluster may lack the quorum to recover from it until a disaster recovery, which therefore must not wait for that.
-            (Interference::Links | Interference::Operation | Interference::Backup, Stage::Healed) => Interference::Processes,
+            (Interference::Links | Interference::Operation | Interference::Handover | Interference::Backup, Stage::Healed) => {
+                Interference::Processes
+            }
             (interference, _) => interference,
         }
     }
@@ -260,6 +265,12 @@ mod tests {
         }
         assert!(!overlaps(KILL, NEW_DISK) && !overlaps(PARTITION, "corrupt = {}"));
         assert!(!overlaps(REPLACE, "cluster_version.to = '3.6'") && !overlaps("cluster_version.to = '3.6'", REPLACE));
+    }
+
+    #[test]
+    fn a_leadership_transfer_and_a_partition_wait_for_each_other() {
+        let handover = "move_leader = {}";
+        assert!(!overlaps(PARTITION, handover) && !overlaps(handover, PARTITION) && overlaps(KILL, handover));
     }
 
     #[test]

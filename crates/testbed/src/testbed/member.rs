@@ -47,6 +47,11 @@ impl Member {
         self.lifecycle.index
     }
 
+    /// For how long the member has been paused already when [`Self::pause`] returns.
+    pub(crate) fn pause_confirmation(&self) -> Duration {
+        self.runner.pause_confirmation()
+    }
+
     /// Whether its process is stopped without having ended. `None` where that cannot be known.
     pub async fn is_paused(&self) -> Option<bool> {
         self.check_running().ok()?;

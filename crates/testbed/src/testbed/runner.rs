@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
@@ -41,6 +42,11 @@ pub(super) trait MemberRunner: Send + Sync {
 
     /// `None` where that cannot be known.
     async fn is_paused(&self) -> Option<bool>;
+
+    /// For how long the member has been paused already when [`Self::pause`] returns.
+    fn pause_confirmation(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// Whether it existed before the run: then it is healed in the end, and not killed.
     fn outlives_run(&self) -> bool {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ticketcd_client::etcd::sampler::await_view;
 use ticketcd_client::gate::SalePoint;
 use ticketcd_history::event::{Event, FaultStage, Invalid};
-use ticketcd_history::fault::{Assessment, FaultAction, FaultEffect, Miss, NotInjected, NotRecovered};
+use ticketcd_history::fault::{ActionFailure, ActionResult, Assessment, FaultAction, FaultEffect, Miss, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use tokio::sync::watch;
@@ -19,7 +19,6 @@ use crate::fault::Inject;
 use crate::fault::effects::Effects;
 use crate::fault::plan::PlannedFault;
 use crate::fault::target::Aim;
-use crate::fault::turns::Interference;
 
 /// The same after Ctrl-C, when the user is waiting, and when the process of any member has ended by itself: nobody starts it again, and the
 /// others may lack a quorum.
@@ -41,7 +40,16 @@ impl Drop for InForce<'_> {
 struct FailedInjection {
     at: Nanos,
     actions: Vec<FaultAction>,
-    may_be_due_to_others: bool,
+    /// Whether no other fault was in force meanwhile.
+    was_alone: bool,
+}
+
+impl FailedInjection {
+    /// Whether it did nothing at all, because another fault had just cost its members their processes.
+    fn was_forestalled(&self) -> bool {
+        let found_no_process = |action: &FaultAction| matches!(action, FaultAction::Process(action) if action.result == ActionResult::Failed(ActionFailure::NotRunning));
+        !self.was_alone && !self.actions.is_empty() && self.actions.iter().all(found_no_process)
+    }
 }
 
 impl Injector {
@@ -53,15 +61,17 @@ impl Injector {
         ready: Ready<'_>,
         over: &CancellationToken,
     ) -> Option<Recovered> {
+        // The event or the share that a fault waited for does not come again, and nor does the turn of an exclusive fault.
+        let can_come_later = planned.when.is_none() && !planned.is_exclusive;
         match self.try_inject(fault, &planned.inject, ready, over).await {
             Ok(recovered) => recovered,
-            Err(failed) if failed.may_be_due_to_others => self.inject_after_others(fault, planned, failed, over).await,
+            Err(failed) if can_come_later && failed.was_forestalled() => self.inject_after_others(fault, planned, failed, over).await,
             Err(failed) => self.give_up(fault, failed).await,
         }
     }
 
-    /// Gives a fault a second chance when no other is in force. A member that is about to die of a failing disk cannot be paused, and a
-    /// leader that is cut off cannot hand over, but neither is known before the attempt.
+    /// Gives a fault a second chance when no other is in force. A member that is dying of a failing disk still counts as running, but
+    /// cannot be paused any more.
     async fn inject_after_others(
         &self,
         fault: u32,
@@ -127,10 +137,7 @@ impl Injector {
         let in_time = if sale_point.is_some() { timeout(self.sink.stretched(SALE_HOLD_MAX), &mut injecting).await.ok() } else { None };
         let sale_reached = sale_point.map(SalePoint::release);
         let injected = if let Some(injected) = in_time { injected } else { injecting.await };
-        // A procedure that fails may have done half of its work, so it cannot begin again.
-        let is_single_step = matches!(inject.interference(), Interference::Processes | Interference::Operation);
-        let injection =
-            injected.map_err(|actions| FailedInjection { at, actions, may_be_due_to_others: is_single_step && !has_been_alone() })?;
+        let injection = injected.map_err(|actions| FailedInjection { at, actions, was_alone: has_been_alone() })?;
         turn.injected();
         let from = self.sink.now();
         // An instance is hit when it has been chosen, which may take a while.
@@ -146,7 +153,7 @@ impl Injector {
         let mut effects = Effects::new(&before, &members, at);
         let end = async {
             let settled = async {
-                tokio::time::sleep(inject.lasts() + injection.extension).await;
+                tokio::time::sleep((inject.lasts() + injection.extension).saturating_sub(injection.head_start)).await;
                 inject.settle(executor).await
             };
             tokio::select! {

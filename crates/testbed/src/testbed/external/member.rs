@@ -130,6 +130,11 @@ impl MemberRunner for ExternalMember {
         Some(self.is_paused.load(Ordering::Relaxed))
     }
 
+    /// Only a request that times out shows that it is paused.
+    fn pause_confirmation(&self) -> Duration {
+        RESPONSE_TIMEOUT
+    }
+
     fn outlives_run(&self) -> bool {
         true
     }
