@@ -4,20 +4,21 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::{Until, read_json, ticketcd};
+use crate::support::{Until, read_json, ticketcd, was_frozen};
 
-/// The fault lasts far longer than the load may take to stop.
+/// The pause lasts far longer than the load may take to stop. The kill never comes, which must not make the run invalid.
 const OUTAGE: &str = r#"
 name = "outage"
 cluster.members = 1
 load = { clients = 4, warm_up = "0s", workload.kv = { only = "put", key_space_size = 100 } }
-fault = [{ at = "3s", inject.pause = { target = "m1", for = "37s" } }]
+fault = [{ at = "3s", inject.pause = { target = "m1", for = "37s" } }, { at = "45s", inject.kill = { target = "m1" } }]
 "#;
 
 /// These objectives measure time. If the machine stalled for long enough to explain the miss, the right outcome is unknown.
 fn is_explained_by_freeze(objective: &Value, result: &Value) -> bool {
-    let was_frozen = result["load"]["interruptions"].as_array().is_some_and(|interruptions| !interruptions.is_empty());
-    was_frozen && objective["outcome"] == "unknown" && objective["sentence"].as_str().unwrap().contains("ticketcd itself was frozen")
+    was_frozen(result)
+        && objective["outcome"] == "unknown"
+        && objective["sentence"].as_str().unwrap().contains("ticketcd itself was frozen")
 }
 
 #[test]

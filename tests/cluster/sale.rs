@@ -285,7 +285,7 @@ fn a_sale_in_which_most_orders_lose_their_race_says_so() {
     let output = command("concert --members 1 --buyers 200 --strategy optimistic", out.path()).until(Until::Operations(600)).run();
     output.expect_unwrapped(" gave up after conflicts with other buyers");
     // A bottleneck is inferred from timings, so a run in which the machine stalled names none.
-    if !output.unwrapped().contains("ticketcd itself was frozen") {
+    if !crate::support::was_frozen(&read_json(&out.path().join("result.json"))) {
         output.expect_unwrapped("Bottleneck conflicts: ");
     }
 }

@@ -33,6 +33,11 @@ pub fn etcd() -> EtcdBinary {
     BINARY.get_or_init(|| ticketcd_testbed::release::resolve(None).unwrap_or_else(|error| panic!("{error}"))).clone()
 }
 
+/// Whether the machine stalled during a run's load. A test that measures time must then expect what ticketcd says after a freeze.
+pub fn was_frozen(result: &serde_json::Value) -> bool {
+    result["load"]["interruptions"].as_array().is_some_and(|interruptions| !interruptions.is_empty())
+}
+
 /// How many lines a summary has on a quiet machine. Tests that run side by side disturb each other.
 pub fn undisturbed_lines(summary: &str) -> usize {
     let lines_of = |label: &str| {

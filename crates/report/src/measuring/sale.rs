@@ -18,7 +18,7 @@ use crate::measuring::windows::Window;
 
 /// A few tickets may be left that no buyer asks for, such as a single one where everybody wants two. Such a sale is over if at least this
 /// many orders follow its last sale, and every one of them is answered "sold out".
-pub(crate) const REFUSALS_MIN: usize = 300;
+const REFUSALS_MIN: usize = 300;
 
 /// "A few" is one ticket of each type, or this percentage of the stock. A shop that refuses more must not get a better rate for that.
 const UNWANTED_PERCENT_MAX: u64 = 5;

@@ -192,6 +192,8 @@ pub struct FaultHistory {
     pub is_after_load: bool,
     /// Whether the sale was over before its turn came.
     pub is_after_sale: bool,
+    /// Whether it was still waiting for its time, its event or its share when the load ended or was stopped.
+    pub(crate) was_pending: bool,
     /// Whether the sale never reached the share that it waited for.
     pub missed_sale: bool,
     /// Whether it was not injected because it could have cost an existing cluster its quorum.
@@ -512,6 +514,8 @@ impl FaultHistory {
             FaultStage::NotInjected(reason) => {
                 self.not_reached = matches!(reason, NotInjected::PreviousFailed | NotInjected::LoadOver);
                 self.not_injected = !self.not_reached;
+                self.was_pending =
+                    !matches!(reason, NotInjected::Failed { .. } | NotInjected::NoTarget { .. } | NotInjected::QuorumAtRisk(_));
                 self.is_after_load = *reason == NotInjected::LoadOver;
                 self.missed_sale = matches!(reason, NotInjected::SaleTooSlow { .. });
                 self.risked_quorum = matches!(reason, NotInjected::QuorumAtRisk(_));

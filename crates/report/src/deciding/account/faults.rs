@@ -43,6 +43,9 @@ fn after_sale(fault: &FaultHistory, has_another_met_sale: bool) -> Option<Outcom
 fn outcome<'run>(fault: &'run FaultHistory, statistics: &Statistics, has_random_effect: bool) -> Outcome<'run> {
     let trouble = Gap::Trouble(fault.described.trouble.as_deref());
     let is_excused = |held: Assessment| held.miss == Miss::Allowed || held.miss == Miss::AmongRandom && has_random_effect;
+    if fault.was_pending && statistics.breach.is_some() {
+        return Outcome::Skipped(Gap::StoppedAtFailure);
+    }
     // Other faults kept it waiting until the load was over.
     if fault.not_reached && fault.assessment.is_some_and(is_excused) {
         return Outcome::Skipped(trouble);

@@ -27,7 +27,7 @@ use crate::measuring::list_sizes::Lists;
 use crate::measuring::majority::WriteWithoutMajority;
 use crate::measuring::member_figures::{self, MemberFigures};
 use crate::measuring::member_outages::MemberOutage;
-use crate::measuring::outages::{Charge, STRANDED};
+use crate::measuring::outages::Charge;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::series::{self, SecondResult};
@@ -245,7 +245,7 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
             end_seconds: fault.until.map(|until| timeline.seconds(until)),
             without_sales_seconds: fault.from.and_then(|from| series::without_sales(&statistics.sales, from, fault.until)),
             stall: stall(own_share[index].as_ref(), in_full[index].as_ref(), statistics),
-            trouble: trouble(fault, statistics.interrupted),
+            trouble: trouble(fault, statistics),
             ..fault.described.clone()
         }
     };
@@ -253,11 +253,14 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
 }
 
 /// What went wrong with a fault. If one was not injected and the history gives no reason, the run was over before it could begin.
-fn trouble(fault: &FaultHistory, was_interrupted: bool) -> Option<String> {
+fn trouble(fault: &FaultHistory, statistics: &Statistics) -> Option<String> {
+    if fault.was_pending && statistics.breach.is_some() {
+        return Some("a missed objective stopped the load before the fault could begin".to_owned());
+    }
     if fault.described.trouble.is_some() || fault.from.is_some() {
         return fault.described.trouble.clone();
     }
-    Some(format!("the run {} before the fault could begin", if was_interrupted { "was interrupted" } else { "ended" }))
+    Some(format!("the run {} before the fault could begin", if statistics.interrupted { "was interrupted" } else { "ended" }))
 }
 
 /// Clients that all wait at a cut-off member see an outage, although the majority would have served them.
@@ -266,7 +269,7 @@ fn stall(own_share: Option<&AvailabilityResult>, in_full: Option<&AvailabilityRe
     let charged_seconds = own_share?.write_outage.map_or(0.0, |outage| outage.seconds);
     let is_much_longer = seen.seconds >= 2.0 * charged_seconds && seen.seconds - charged_seconds >= STALL_SECONDS_MIN;
     (is_much_longer && statistics.outages.is_mostly_stranded(&seen, &statistics.timeline))
-        .then(|| format!("no write succeeded for {}, but the table leaves that out, because {STRANDED}", seen.figure().with_unit()))
+        .then(|| format!("no write succeeded for {}, but only because all clients were at cut-off members", seen.figure().with_unit()))
 }
 
 fn tickets(sales: &TicketSales, timeline: &Timeline) -> TicketsResult {

@@ -18,10 +18,9 @@ use ticketcd_history::metrics::MetricsSample;
 use ticketcd_history::{MemberIndex, Nanos};
 
 use self::ongoing::OngoingOutages;
-use self::tally::{Part, RECENT_SECONDS, Tallies, Tally};
+use self::tally::{Part, RECENT_SECONDS, SaleTallies, Tallies, Tally};
 use crate::measuring::disk_latency::DiskHistogram;
 use crate::measuring::operations::{EndedOperation, Operations, Outcome, Sample};
-use crate::measuring::sale::REFUSALS_MIN;
 use crate::measuring::windows::SECOND;
 use crate::numbers::{precise_percent, seconds, with_unit};
 
@@ -45,8 +44,6 @@ pub struct EmergencyStop {
     second: u64,
     operations: Operations,
     has_orders: bool,
-    /// How many orders were answered "sold out" since the last sale.
-    refusals_in_a_row: usize,
     /// Followed only if an objective is about them.
     outages: Option<OngoingOutages>,
     /// The last readable sample of each member in the measurement window.
@@ -61,6 +58,7 @@ struct Watched {
     /// In the unit of the metric.
     bound: f64,
     operations: Tallies,
+    sale: SaleTallies,
     disks: BTreeMap<MemberIndex, Tallies>,
     /// The largest memory or database of any member so far.
     peak_bytes: u64,
@@ -95,8 +93,8 @@ impl EmergencyStop {
             // Both were checked with the scenario.
             let metric = objective.metric.parse::<Metric>().ok()?;
             let bound = metric.unit().of(objective.below?)?;
-            let (operations, disks) = Default::default();
-            Some(Watched { objective: objective.clone(), metric, bound, operations, disks, peak_bytes: 0 })
+            let (operations, sale, disks) = Default::default();
+            Some(Watched { objective: objective.clone(), metric, bound, operations, sale, disks, peak_bytes: 0 })
         };
         let watched: Vec<Watched> = objectives.iter().filter(|objective| objective.abort).filter_map(watch).collect();
         let has_outages = watched.iter().any(|watched| matches!(watched.metric, Metric::Outage(_) | Metric::LeaderOutage));
@@ -108,7 +106,6 @@ impl EmergencyStop {
             second: 0,
             operations: Operations::default(),
             has_orders: false,
-            refusals_in_a_row: 0,
             outages: has_outages.then(OngoingOutages::default),
             samples: BTreeMap::new(),
             breach: None,
@@ -171,18 +168,19 @@ impl EmergencyStop {
         }
     }
 
-    /// While tickets are sold, quick sold-out responses must not dilute the real orders. Once the shop only refuses, those responses are
-    /// the load that the cluster has to bear, and a single failure among them is no emergency.
     fn count_ended(&mut self, ended: &EndedOperation, event: &Event) {
-        if ended.sample.sold {
-            self.refusals_in_a_row = 0;
-        }
-        self.refusals_in_a_row += usize::from(ended.sample.is_refusal());
-        let counts_only_if_slow = ended.sample.is_refusal() && self.refusals_in_a_row < REFUSALS_MIN;
+        // An order that tried to write had found its tickets.
+        let has_tried_to_write = matches!(event, Event::OrderClosed(closed) if closed.attempts > 0);
+        let shows_stock =
+            ended.sample.sold || (has_tried_to_write && ended.sample.purpose == Purpose::Purchase && !ended.sample.is_refusal());
         for watched in &mut self.watched {
             let tally = watched.tally_of_ended(ended, event, self.has_orders);
-            if !counts_only_if_slow || tally.bad.count > 0 {
-                watched.operations.add(self.second, tally);
+            watched.operations.add(self.second, tally);
+            if !ended.sample.is_refusal() {
+                watched.sale.add(tally);
+            }
+            if shows_stock {
+                watched.sale.confirm(self.second);
             }
         }
     }
@@ -257,7 +255,8 @@ impl Watched {
         }
         // Without these, a stall would show only when its operations time out.
         let overdue: Tally = in_flight.iter().map(|sample| self.tally_of_latency(sample)).filter(|tally| tally.bad.count > 0).sum();
-        let mut stretches = self.disks.values().chain([&self.operations]).flat_map(|tallies| tallies.stretches(second, overdue));
+        let all_tallies = self.disks.values().chain([&self.operations]).chain(self.sale.if_selling(second));
+        let mut stretches = all_tallies.flat_map(|tallies| tallies.stretches(second, overdue));
         stretches.find_map(|(from, tally)| {
             let evidence = self.evidence(tally, from == 0).or_else(|| {
                 let is_failing = second - from >= RECENT_SECONDS && tally.failed.clearly_exceeds(FAILED_SHARE_MAX);

@@ -133,3 +133,28 @@ impl Tallies {
         stretches
     }
 }
+
+/// The operations of a sale without its sold-out responses, which would dilute them. They count only once an order has shown that there
+/// were still tickets, because a single failure after the sell-out is no emergency.
+#[derive(Default)]
+pub(super) struct SaleTallies {
+    confirmed: Tallies,
+    unconfirmed: Tally,
+    /// The last second in which there were tickets.
+    last_second: Option<u64>,
+}
+
+impl SaleTallies {
+    pub(super) fn add(&mut self, tally: Tally) {
+        self.unconfirmed = self.unconfirmed + tally;
+    }
+
+    pub(super) fn confirm(&mut self, second: u64) {
+        self.confirmed.add(second, std::mem::take(&mut self.unconfirmed));
+        self.last_second = Some(second);
+    }
+
+    pub(super) fn if_selling(&self, now: u64) -> Option<&Tallies> {
+        self.last_second.is_some_and(|last| now.saturating_sub(last) <= RECENT_SECONDS).then_some(&self.confirmed)
+    }
+}

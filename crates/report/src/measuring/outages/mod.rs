@@ -45,8 +45,6 @@ const UNFINISHED_MIN: Nanos = SECOND / 2;
 /// A gap of this many times the mean time between two requests is more than a pause.
 const UNUSUAL_FACTOR: u64 = 3;
 
-pub(crate) const STRANDED: &str = "all clients were waiting at members that were cut off from the majority";
-
 /// Gathers the availability of the counted load from the event stream.
 #[derive(Default)]
 pub(crate) struct Outages {
@@ -142,6 +140,11 @@ impl Outages {
                 {
                     self.count_response(&call.invoke, returned, origin, timeline.began(Phase::LoadOver));
                 }
+                // After a failure, only a success shows that the outage is over.
+                let is_idle = self.services.iter().all(|service| service.in_flight == 0 && !service.is_failing);
+                if is_idle && call.class.origin.needs_service() {
+                    self.own_pauses.begin_idling(returned.done);
+                }
             }
         }
     }
@@ -174,9 +177,6 @@ impl Outages {
         {
             self.stranded.end(&call.invoke, at);
             self.services[access as usize].in_flight -= 1;
-            if self.services.iter().all(|service| service.in_flight == 0) {
-                self.own_pauses.begin_idling(at);
-            }
         }
     }
 
@@ -247,7 +247,7 @@ impl Outages {
 
     /// Why the fault table may show less than this outage.
     pub(crate) fn caveat(&self, outage: &Outage, timeline: &Timeline) -> Option<&'static str> {
-        self.is_mostly_stranded(outage, timeline).then_some(STRANDED)
+        self.is_mostly_stranded(outage, timeline).then_some("all clients were waiting at members that were cut off from the majority")
     }
 
     pub(crate) fn is_mostly_stranded(&self, outage: &Outage, timeline: &Timeline) -> bool {
@@ -441,7 +441,8 @@ fn share_of_fault(gap: Gap, fault: usize, timeline: &Timeline) -> Option<Gap> {
     if !own.can_stop_quorum {
         return rivals.iter().all(|rival| rival.only_slows() && rival.from < Some(gap.began)).then_some(gap);
     }
-    if own.only_slows() && rivals.iter().any(|rival| !rival.only_slows()) {
+    let has_begun_with_gap = |from: Nanos| (gap.began.saturating_sub(SECOND)..=gap.began.saturating_add(TICK)).contains(&from);
+    if own.only_slows() && rivals.iter().any(|rival| !rival.only_slows() && rival.from.is_some_and(has_begun_with_gap)) {
         return None;
     }
     let has_earlier_cause = |from: &Nanos| {

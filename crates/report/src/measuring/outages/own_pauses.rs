@@ -51,9 +51,9 @@ impl OwnPauses {
         }
     }
 
-    /// The last request that was in flight has ended.
+    /// The last request that was in flight has succeeded.
     pub(super) fn begin_idling(&mut self, at: Nanos) {
-        self.idle_since = Some(at);
+        self.idle_since.get_or_insert(at);
     }
 
     pub(super) fn end_idling(&mut self, at: Nanos) {

@@ -625,3 +625,14 @@ fn a_fault_is_not_charged_with_the_outage_before_it() {
     let statistics = load.statistics();
     assert_eq!(["during fault 1", "during fault 2"].map(|window| figures(&statistics, window).0), [Some(3_000), Some(500)]);
 }
+
+#[test]
+fn a_hold_does_not_shorten_an_outage_in_which_writes_failed() {
+    let mut load = Load::default();
+    load.serve(put, 10, 3_000);
+    load.call(put(), (3_001, 4_000), timeout(), false);
+    load.serve(put, 6_000, 10_000);
+    let stage = FaultStage::Effect(FaultEffect::HeldInVain { held: 2_000 * MILLISECOND });
+    load.events.push((5_999, Event::Fault(FaultEvent { fault: 0, at: 5_999 * MILLISECOND, stage })));
+    assert_eq!(figures(&load.statistics(), "steady").0, Some(3_000));
+}

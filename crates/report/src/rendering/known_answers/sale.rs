@@ -142,10 +142,23 @@ fn quick_refusals_keep_no_emergency_stop_from_seeing_the_real_orders() {
     refuse(&mut troubled, (0..12_000).map(|number| 1_000 * MS + number * MS / 2), MS);
     assert!(stops(failures, &troubled) && stops("metric = 'purchase.response.p99'\nbelow = '500ms'", &troubled));
 
+    let mut rare_sales = History::lasting(10_000 * MS);
+    for due in (0..10).map(|number| number * 1_000 * MS) {
+        rare_sales.order(due, due + MS, rejected(RejectionCause::Unavailable, "down"), &[refusal()], false);
+        rare_sales.order(due, due + 2 * MS, SOLD, &[], true);
+    }
+    refuse(&mut rare_sales, (0..10_000).map(|number| number * MS), MS);
+    assert!(stops(failures, &rare_sales));
+
+    let mut healthy = sale();
+    refuse(&mut healthy, (0..5).map(|number| number * MS), 1_800 * MS);
+    refuse(&mut healthy, (0..5_000).map(|number| number * MS / 5), MS);
+    assert!(!stops("metric = 'purchase.response.p99'\nbelow = '1500ms'", &healthy));
+
     let mut sold_out = sale();
     refuse(&mut sold_out, (0..7_000).map(|number| (2_001 + number) * MS), MS);
     for due in (0..30).map(|number| (3_000 + number * 200) * MS) {
-        sold_out.order(due, due + MS, rejected(RejectionCause::Unavailable, "down"), &[refusal()], true);
+        sold_out.order(due, due + MS, rejected(RejectionCause::Unavailable, "down"), &[refusal()], false);
     }
     assert!(!stops(failures, &sold_out));
 }
