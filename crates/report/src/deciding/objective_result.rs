@@ -6,7 +6,7 @@ use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::settings::period::Period;
 
 use crate::measuring::disk_latency::BucketBounds;
-use crate::numbers::with_unit;
+use crate::measuring::figure::Figure;
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
 /// An objective, with what was measured.
@@ -46,7 +46,8 @@ pub struct ObjectiveResult {
 impl ObjectiveResult {
     /// The measured value with its unit, or its bucket.
     pub(crate) fn value(&self) -> Option<String> {
-        self.bucket.map(BucketBounds::in_table).or_else(|| self.measured.map(|value| with_unit(value, self.unit)))
+        let in_cell = |value| Figure::exact(value, self.unit).at_least_if(self.is_lower_bound).in_cell();
+        self.bucket.map(BucketBounds::in_table).or_else(|| self.measured.map(in_cell))
     }
 }
 

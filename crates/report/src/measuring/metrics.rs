@@ -25,6 +25,8 @@ pub(crate) fn measure(metric: Metric, phase: &Period, statistics: &Statistics, l
     let exact = |value: f64, samples: u64| Ok(Figure::exact(value, metric.unit()).based_on(samples));
     let availability = || outages.in_window(window, timeline);
     let sold_any_own_order = || statistics.samples.due(window.due()).any(|sample| sample.sold);
+    let has_overlap = window.fault.is_some() && timeline.active(window.from, window.until).nth(1).is_some();
+    let overlap_caveat = has_overlap.then_some("this includes the effects of an overlapping fault, which the fault table lists apart");
     match metric {
         Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. }
             if window.is_sold_out(window.from) && !operation.is_housekeeping() =>
@@ -62,7 +64,7 @@ pub(crate) fn measure(metric: Metric, phase: &Period, statistics: &Statistics, l
             // A program that was idle throughout never waited, which does not show that the cluster was up.
             let outage = availability().outage(access).filter(|outage| outage.seconds > 0.0 || requests > 0);
             let outage = outage.ok_or(NotMeasured::NoRequestOf(access))?;
-            Ok(Figure { caveat: outages.caveat(&outage, timeline), ..outage.figure().based_on(requests) })
+            Ok(Figure { caveat: outages.caveat(&outage, timeline).or(overlap_caveat), ..outage.figure().based_on(requests) })
         }
         Metric::LeaderOutage => {
             Ok(availability().leader_outage.ok_or(NotMeasured::NoLeaderReported)?.figure().based_on(outages.requests(None, window)))
@@ -71,7 +73,7 @@ pub(crate) fn measure(metric: Metric, phase: &Period, statistics: &Statistics, l
             let failed = availability().failed_requests;
             match outages.requests(None, window).max(failed) {
                 0 => Err(NotMeasured::NoRequest),
-                requests => exact(failed as f64, requests),
+                requests => Ok(Figure { caveat: overlap_caveat, ..exact(failed as f64, requests)? }),
             }
         }
         Metric::Recovery => {

@@ -35,6 +35,9 @@ use crate::table::Table;
 /// Causes of failures that are named; `result.json` has more.
 const CAUSES_MAX: usize = 6;
 
+/// From this share of the operations on, even a short summary gives the cause of failures that no fault explains.
+const UNEXPLAINED_SHARE: f64 = 0.05;
+
 const ONE_BUYER: &str = "1 buyer, so no two orders overlapped and races between orders were not tested";
 
 /// The label of the load after a sell-out.
@@ -52,14 +55,16 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         let afterwards = sale::afterwards(result);
         let has_table_of_sale = result.has_faults() && is_timed_by_sales(result) && faults_in_a_line(result).is_none();
         let other_failures = load.all_failed().saturating_sub(load.order_counts().all_failed());
-        let is_shown_elsewhere = is_short && (has_table_of_sale || load.failed_operations.is_some() && other_failures == 0);
+        // Only the line `Failed` gives the cause of the failures that no fault explains.
+        let needs_cause = result.unexplained_failures() as f64 >= UNEXPLAINED_SHARE * load.failed_of_ended().1 as f64;
+        let is_shown_elsewhere = is_short && !needs_cause && (has_table_of_sale || load.failed_operations.is_some() && other_failures == 0);
         let mut outcomes = outcomes(load, afterwards.is_some());
-        let brief_tail = sale::brief_tail(result).filter(|_| is_short && afterwards.is_some());
-        outcomes[0].1.extend(brief_tail.clone());
         // The fault table counts these too, so without them it would not add up to any other line.
         if is_shown_elsewhere && other_failures > 0 {
             outcomes[0].1.push(format!("{} failed", counted(other_failures, "other operation")));
         }
+        let brief_tail = sale::brief_tail(result).filter(|_| is_short && afterwards.is_some());
+        outcomes[0].1.extend(brief_tail.clone());
         lines.extend(outcomes);
         lines.push(("Accepted", Vec::from_iter(web_shop::accepted_orders(result))));
         lines.push(("Failed", Vec::from_iter(failed_share(load).filter(|_| !is_shown_elsewhere).map(|share| share + &most_often(load)))));

@@ -113,8 +113,8 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
         }
         (Subject::Fault(..), Gap::AfterSale) => write!(
             out,
-            "The sale was over before {subject}, so no fault interrupted it. Use more stock (--stock), or let the fault wait for the \
-             sale: replace its `at` with when.event.sold = \"50%\"."
+            "The sale was over before {subject}, so no fault interrupted it. Sell more tickets (--tickets), or give the fault a share \
+             of the sale, as in --fault 'kill leader at 50%' or when.event.sold = \"50%\"."
         ),
         (Subject::Fault(_, fault), _) if fault.missed_sale => {
             write!(out, "{name}, was not injected: {gap}. Use a longer --duration or fewer tickets.")

@@ -44,7 +44,9 @@ pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
         [tickets(result), revenue(result)].into_iter().chain(of_load.into_iter().filter(|_| has_load)).flatten().collect();
     for objective in result.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed) {
         let metric = objective.metric.parse().ok().filter(|_| objective.phase.is_steady());
-        match tiles.iter_mut().find(|tile| metric.is_some() && tile.metric == metric) {
+        // The latency's tile leaves out the slow sold-out responses that an objective counts, so it may be within the bound.
+        let shows_same_figure = |tile: &Tile| !matches!(metric, Some(Metric::Latency { .. })) || has_same_number(&tile.value, objective);
+        match tiles.iter_mut().find(|tile| metric.is_some() && tile.metric == metric && shows_same_figure(tile)) {
             Some(tile) => (tile.class, tile.remark) = (BAD.class, requirement(objective)),
             None => {
                 let name = objectives::name(&objective.metric, &objective.phase);
@@ -54,6 +56,11 @@ pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
         }
     }
     tiles
+}
+
+fn has_same_number(shown: &str, objective: &ObjectiveResult) -> bool {
+    let without_mark = |text: &str| text.trim_start_matches(|letter: char| !letter.is_ascii_digit()).to_owned();
+    objective.value().is_none_or(|value| without_mark(&value) == without_mark(shown))
 }
 
 fn requirement(objective: &ObjectiveResult) -> String {
