@@ -261,7 +261,7 @@ fn a_naive_concert_oversells() {
 fn a_sale_with_ample_stock_does_not_claim_the_last_ticket() {
     let out = tempfile::tempdir().unwrap();
     let output = command("quickstart --members 1 --stock 100000 --buyers 20", out.path()).until(Until::Operations(300)).run();
-    output.expect_code(0).expect_unwrapped("the last ticket was never at stake");
+    output.expect_code(0).expect_unwrapped("the last one was never at stake");
 }
 
 #[test]

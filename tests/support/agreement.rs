@@ -295,7 +295,7 @@ fn sentences(result: &RunResult, text: &str) -> Rules {
             "100% of the transactions means all",
             !text.contains("conflicts: 100%") || load.attempts.is_some_and(|all| all.failed_compares == all.all()),
         ),
-        ("a shop that sold its stock has sold out", !sold_out || !text.contains("nothing sold out")),
+        ("a shop that sold its stock has sold out", !sold_out || !text.contains("the last one was never at stake")),
         ("a warning that was not checked is not ruled out", unchecked.all(|kind| !ruled_out.split(", ").any(|name| name == kind.warning))),
         ("a program whose locks were checked has used locks", !ruled_out.contains("stale_holder") || !line("Untested").contains(" locks")),
         ("a program whose watches were checked has watches", !ruled_out.contains("watch_lost") || !line("Untested").contains(" watches")),

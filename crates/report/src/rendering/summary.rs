@@ -604,9 +604,8 @@ fn untested(result: &RunResult) -> Option<String> {
     let of_shop = web_shop::unchecked(result).map(|gaps| coverage.missed_line().into_iter().chain([gaps]).join(" "));
     // A user's purchase code is tested for its own mistakes, and not for etcd's.
     let tests_etcd = result.is_sale() && result.sources().author == Author::Ticketcd;
-    of_shop
-        .or_else(|| if tests_etcd { coverage.summary_of_sale() } else { coverage.summary_for(result.program.as_ref()) })
-        .filter(|_| result.verdict == RunVerdict::Pass)
+    let of_etcd = if tests_etcd { coverage.summary_of_sale(result) } else { coverage.summary_for(result.program.as_ref()) };
+    of_shop.or(of_etcd).filter(|_| result.verdict == RunVerdict::Pass)
 }
 
 /// A fault with what was done, or why nothing was.

@@ -115,7 +115,7 @@ fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
         && refusal::NONE_LEFT.count_in(&result.checks).is_none()
         && result.load.rejected_because(RejectionCause::SeatTaken) == 0;
     let limit = match claims {
-        _ if is_untested => ", but nothing sold out, so the last ticket was never at stake",
+        _ if is_untested => ", but tickets were left, so the last one was never at stake",
         [Claim::NoOversell, ..] if result.load.has_one_buyer() => ", but there was only one buyer, so races were not tested",
         _ => "",
     };

@@ -8,9 +8,11 @@ use ticketcd_judge::program::NotCheckedCause;
 use ticketcd_judge::program::kinds::{STALE_HOLDER, WATCH_LOST};
 
 use crate::deciding::program::ProgramResult;
+use crate::deciding::result::RunResult;
 use crate::measuring::coverage::{Coverage, CrashPoints, Exercised, Guarantee};
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::sale_states::SALE_STATES;
+use crate::measuring::windows::FaultResult;
 use crate::numbers::list;
 use crate::table::{DOUBTFUL, GOOD, Table};
 
@@ -112,15 +114,19 @@ impl Coverage {
     }
 
     /// The same for a sale. The states in which etcd can lose its data matter more to it than the APIs that it has no use for.
-    pub(crate) fn summary_of_sale(&self) -> Option<String> {
+    pub(crate) fn summary_of_sale(&self, result: &RunResult) -> Option<String> {
         // Without the protocol, a snapshot shows only in a member's log, and may well have come during the sale.
         let may_be_reached = |state: &CoveragePoint| {
             self.coverage_points.contains(state)
                 || *state == CoveragePoint::SnapshotFromBusyLeader && self.coverage_points.contains(&CoveragePoint::SnapshotInstalled)
         };
         let states = SALE_STATES.into_iter().filter(|state| !may_be_reached(state) && !self.missed_situations.contains(state));
-        let states = list(states.map(CoveragePoint::name), "or");
-        self.summary_with((!states.is_empty()).then(|| format!("The sale went through no {states}.")), None)
+        let states = states.collect_vec();
+        // Otherwise this would seem to deny a fault that the summary lists.
+        let was_tried = result.faults.iter().filter_map(|fault| state_of(fault, result.members.len())).any(|state| states.contains(&state));
+        let rule = if was_tried { " A fault counts only if tickets were sold both before it and after its end." } else { "" };
+        let states = list(states.into_iter().map(CoveragePoint::name), "or");
+        self.summary_with((!states.is_empty()).then(|| format!("The sale went through no {states}.{rule}")), None)
     }
 
     /// The states that a sale went through.
@@ -210,5 +216,18 @@ fn fault_plural(kind: &FaultKind) -> String {
         FaultKind::LoseResponses => "lost responses".to_owned(),
         FaultKind::BreakWatches => "broken watches".to_owned(),
         other => format!("{} faults", other.in_words()),
+    }
+}
+
+/// The state of a sale that an injected fault stands for.
+fn state_of(fault: &FaultResult, members: usize) -> Option<CoveragePoint> {
+    fault.start_seconds?;
+    match fault.kind {
+        FaultKind::Compact => Some(CoveragePoint::CompactionInSale),
+        FaultKind::Defragment => Some(CoveragePoint::DefragmentationInSale),
+        FaultKind::Pause if fault.target == "leader" || fault.without_leader().is_some() => Some(CoveragePoint::LeaderPaused),
+        FaultKind::Kill | FaultKind::Terminate if fault.members.len() == members => Some(CoveragePoint::FullRestart),
+        FaultKind::PowerLoss => Some(CoveragePoint::PowerLoss),
+        _ => None,
     }
 }

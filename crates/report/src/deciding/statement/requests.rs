@@ -123,7 +123,7 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
             write!(out, "{name}, was not injected: {gap}. Check that every member is healthy, and that no faults overlap.")
         }
         (Subject::Fault(_, fault), _) if fault.not_reached => {
-            write!(out, "{name}, and the faults after it were not injected: {gap}. Try a longer load.duration.")
+            write!(out, "{name}, was not injected, nor was any fault that follows it: {gap}. Try a longer load.duration.")
         }
         (Subject::Fault(..), _) => {
             write!(out, "{name}, was not injected: {gap}. Change the fault's target or time, or remove it from the scenario.")

@@ -63,6 +63,8 @@ pub(crate) struct Outages {
     /// When the load sent its first request.
     pub(crate) first_sent: Option<Nanos>,
     is_of_program: bool,
+    /// Whether a request was in flight, or had just failed, when the load ended.
+    was_waiting_at_end: bool,
     /// Whether the load sends requests only when it likes, as a program or a class does.
     pub(crate) may_idle: bool,
 }
@@ -98,6 +100,9 @@ impl Outages {
             self.observe_call(step, timeline);
         }
         match event {
+            Event::Phase(began) if began.phase == Phase::LoadOver => {
+                self.was_waiting_at_end = self.services.iter().any(Service::ends_unserved);
+            }
             Event::Program(_) => {
                 self.is_of_program = true;
                 self.may_idle = true;
@@ -319,7 +324,7 @@ impl Outages {
         let Context { timeline, load, disruptions, longest_pauses, stranded, .. } = context;
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
-        let until = until.min(load.until);
+        let until = until.min(load.until).min(end_of_charge(access, window, context).max(from));
         if service.requests(from, until) == 0 {
             return None;
         }
@@ -379,8 +384,8 @@ impl Outages {
         if let Some(served) = service.served_after(until, disruptions).filter(|_| has_begun) {
             return (Gap { ended: served, ..last }, false);
         }
-        // Clients whose reads fail never get to their writes.
-        let is_unserved = has_begun && self.services.iter().any(Service::ends_unserved);
+        // Clients whose reads fail never get to their writes. A retry that succeeds after the load does not show when the outage ended.
+        let is_unserved = has_begun && (self.was_waiting_at_end || self.services.iter().any(Service::ends_unserved));
         let is_under_fault =
             length >= UNFINISHED_MIN && timeline.active(until, until).any(|(_, fault)| fault.can_stop_quorum && !fault.only_slows());
         (last, lacks_leader || is_unserved || is_under_fault)
@@ -407,6 +412,13 @@ impl Outages {
             intervals: (0..ticks / ticks_each).map(interval).collect(),
         })
     }
+}
+
+/// After the sell-out, the only writes are those that still hang at a member. A fault that left the quorum alone is not charged with that.
+fn end_of_charge(access: Access, window: &Window, context: &Context<'_>) -> Nanos {
+    let leaves_quorum = window.fault.is_some_and(|fault| !context.timeline.faults[fault].can_stop_quorum);
+    let is_excused = access == Access::Write && context.charge == Charge::Share && leaves_quorum;
+    context.timeline.sold_out.filter(|sold_out| is_excused && *sold_out > window.from).unwrap_or(Nanos::MAX)
 }
 
 /// The longest of the gaps in a window, without ticketcd's own pauses. If the last gap `is_open`, its end was not seen.

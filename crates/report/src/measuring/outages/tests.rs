@@ -636,3 +636,29 @@ fn a_hold_does_not_shorten_an_outage_in_which_writes_failed() {
     load.events.push((5_999, Event::Fault(FaultEvent { fault: 0, at: 5_999 * MILLISECOND, stage })));
     assert_eq!(figures(&load.statistics(), "steady").0, Some(3_000));
 }
+
+#[test]
+fn a_write_that_hangs_at_a_follower_after_the_last_sale_is_not_its_outage() {
+    let mut load = Load::default();
+    load.report(0, 10_000, Some((1, 2)));
+    load.serve(put, 10, 2_000);
+    load.fault_on(&[1], 1_500, 6_000);
+    load.call(put(), (1_990, 4_990), timeout(), false);
+    load.call(put(), (4_991, 6_000), ok(), false);
+    load.serve(get, 2_010, 10_000);
+    let mut statistics = load.statistics();
+    statistics.timeline.sold_out = Some(2_001 * MILLISECOND);
+    assert_eq!(figures(&statistics, "during fault 1").0, Some(10));
+}
+
+#[test]
+fn an_outage_that_only_a_retry_after_the_load_ends_is_a_lower_bound() {
+    let mut load = Load::default();
+    load.serve(put, 10, 8_000);
+    load.fault(8_000, 9_500);
+    load.call(put(), (8_001, 11_001), timeout(), true);
+    load.call(put(), (11_002, 11_005), ok(), false);
+    let statistics = load.statistics();
+    let outage = statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap();
+    assert_eq!((outage.seconds, outage.is_lower_bound), (2.0, true));
+}

@@ -47,7 +47,7 @@ pub(super) fn advice(result: &RunResult) -> String {
              the latency around each fault."
         }
         _ if result.faults.is_empty() => "The timeline in the report shows how the figures changed during the run.",
-        _ => "The timeline in the report shows when the cluster fell behind, and --verbose shows the latency around each fault.",
+        _ => "The timeline in the report shows how the figures changed, and --verbose shows the latency around each fault.",
     };
     advice.to_owned()
 }
