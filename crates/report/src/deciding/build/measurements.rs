@@ -268,8 +268,9 @@ fn stall(own_share: Option<&AvailabilityResult>, in_full: Option<&AvailabilityRe
     let seen = in_full?.write_outage?;
     let charged_seconds = own_share?.write_outage.map_or(0.0, |outage| outage.seconds);
     let is_much_longer = seen.seconds >= 2.0 * charged_seconds && seen.seconds - charged_seconds >= STALL_SECONDS_MIN;
-    (is_much_longer && statistics.outages.is_mostly_stranded(&seen, &statistics.timeline))
-        .then(|| format!("no write succeeded for {}, but only because all clients were at cut-off members", seen.figure().with_unit()))
+    (is_much_longer && statistics.outages.is_mostly_stranded(&seen, &statistics.timeline)).then(|| {
+        format!("no write succeeded for {}, while requests were stuck at members that had been cut off", seen.figure().with_unit())
+    })
 }
 
 fn tickets(sales: &TicketSales, timeline: &Timeline) -> TicketsResult {

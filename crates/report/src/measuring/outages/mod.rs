@@ -325,7 +325,10 @@ impl Outages {
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
         let until = until.min(load.until).min(end_of_charge(access, window, context).max(from));
-        if service.requests(from, until) == 0 {
+        // After the sell-out, the whole load's write outage comes from its reads, so the table of faults must show that outage too.
+        let is_shown_by_reads = context.charge == Charge::Share && window.fault.is_some() && window.is_sold_out(window.from);
+        let reads = if is_shown_by_reads { self.services[Access::Read as usize].requests(from, until) } else { 0 };
+        if service.requests(from, until) + reads == 0 {
             return None;
         }
         // A purchase script may be slow to start. A program's idle time is handled below.
@@ -341,7 +344,9 @@ impl Outages {
             service.gaps(from, idle_from.unwrap_or(until), disruptions).chain(idle)
         };
         let last_service = if idle_from.is_some() { &self.with_quorum } else { service };
-        let gaps = || all_gaps().filter(is_near).map(waited).flat_map(|gap| gap.without(stranded));
+        // What is left of a gap without its stranded times may lie outside the window.
+        let if_near = |part: Gap| if is_near(&part) || stranded.is_empty() { part } else { Gap { ended: part.began, ..part } };
+        let gaps = || all_gaps().filter(is_near).map(waited).flat_map(|gap| gap.without(stranded)).map(if_near);
         if until < load.until {
             return Some(longest_outage(gaps(), false, window, context));
         }

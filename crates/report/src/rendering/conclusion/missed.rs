@@ -8,6 +8,7 @@ use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
 use crate::measuring::bottleneck::{LimitKind, disturbance, has_saturated_thread};
 use crate::measuring::latency::{LatencyLine, line_of};
+use crate::measuring::windows::FaultResult;
 
 /// Timers decide how long an outage lasts or how late a lease expires. Waiting for a CPU adds no more than this to them.
 const SCHEDULING_DELAY_MS: f64 = 1_000.0;
@@ -70,7 +71,12 @@ impl<'run> Miss<'run> {
         let waits_for_leader =
             matches!(self.metric, Metric::Outage(_) | Metric::LeaderOutage | Metric::Latency { .. } | Metric::SlowestMember { .. });
         let is_in_phase = |number: usize| self.phase.fault().is_none() || *self.phase == Period::Fault(When::During, number);
-        let leaderless = (1..).zip(&result.faults).filter_map(|(number, fault)| Some((number, fault.without_leader()?)));
+        // If the majority is down, no election timeout shortens the wait.
+        let leaves_majority = |fault: &FaultResult| fault.members.is_empty() || 2 * fault.members.len() < result.members.len();
+        let leaderless = (1..)
+            .zip(&result.faults)
+            .filter(|(_, fault)| leaves_majority(fault))
+            .filter_map(|(number, fault)| Some((number, fault.without_leader()?)));
         let longest = leaderless.filter(|(number, _)| is_in_phase(*number)).max_by(|one, other| one.1.seconds.total_cmp(&other.1.seconds));
         let (number, outage) = longest?;
         let is_of_its_size = (self.bound..2.0 * self.measured).contains(&(outage.seconds * 1e3));
@@ -118,13 +124,16 @@ impl<'run> Miss<'run> {
                     .iter()
                     .filter_map(|fault| fault.availability_during.as_ref().or(fault.availability.as_ref())?.write_outage);
                 let longest_outage_ms = outages.map(|outage| outage.seconds * 1e3).fold(0.0, f64::max);
-                let is_due_to_fault = longest_outage_ms >= self.bound.max(SCHEDULING_DELAY_MS);
+                let longest_hold_ms = result.faults.iter().filter_map(|fault| fault.held_seconds).fold(0.0, f64::max) * 1e3;
+                let is_due_to_fault = longest_outage_ms.max(longest_hold_ms) >= self.bound.max(SCHEDULING_DELAY_MS);
                 !is_below_network && !is_due_to_fault && before.is_none_or(|before| before.is_lower_bound() || before.value >= self.bound)
             }
             Metric::FailedShare | Metric::UnknownShare | Metric::FailedRequests => {
                 2 * result.unexplained_failures() >= result.load.all_failed()
             }
             Metric::LeaderChanges => (result.faults.iter().filter(|fault| fault.without_leader().is_some()).count() as f64) < self.bound,
+            // Nobody knows what the rate would have been under the same faults on a quiet machine.
+            metric if metric.unit() == Unit::PerSecond && result.faults.iter().any(|fault| fault.start_seconds.is_some()) => false,
             // Clients also wait for their turn on a CPU, so a rate can lose more than the others' share. Allow for that loss twice.
             metric if metric.unit() == Unit::PerSecond => self.measured > self.bound * (1.0 - share).powi(2),
             _ => true,
@@ -145,7 +154,6 @@ mod tests {
     use crate::measuring::figure::Figure;
     use crate::measuring::latency::{self, Clock, Timed};
     use crate::measuring::resources::HostResources;
-    use crate::measuring::windows::FaultResult;
     use crate::rendering::summary;
 
     /// Other programs took 40% of the CPU time, and a fault cost the leader.
