@@ -15,7 +15,7 @@ use crate::core::anomalies::evidence;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::verdict::{Anomaly, Finding};
-use crate::etcd::calls::{Call, deletions, puts};
+use crate::etcd::calls::Call;
 use crate::known_bugs::KnownBug;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
@@ -125,7 +125,10 @@ impl Check for Durability {
         match observation {
             _ if self.hole.is_some() => {}
             Observation::Event(event) => self.event(event),
-            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(_), .. })) if self.applies() => {
+            // A transaction is a write only if the branch that ran wrote something. Otherwise a power loss has nothing to take back.
+            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(response), .. }))
+                if self.applies() && response.wrote() =>
+            {
                 let is_held = self.driver_responses.hold(invoke, *done);
                 if !is_held {
                     self.responded(invoke, *done);
@@ -262,8 +265,7 @@ impl Durability {
     }
 
     fn responded(&mut self, invoke: &Invoke, done: Nanos) {
-        let is_write = puts(&invoke.request).next().is_some() || deletions(&invoke.request).next().is_some();
-        let Some(needed) = self.quorum.size().filter(|_| is_write) else { return };
+        let Some(needed) = self.quorum.size() else { return };
         self.writes += 1;
         let can_match = self.has_plain_values && self.wals.values().any(|wal| wal.writes.has_decoded());
         let command = Command::of(&invoke.request).filter(|_| can_match);

@@ -322,6 +322,16 @@ fn a_write_needs_the_syncs_of_a_quorum() {
 }
 
 #[test]
+fn a_transaction_needs_syncs_only_if_the_branch_that_ran_wrote() {
+    use ticketcd_history::request::{Put, Txn, TxnOp};
+
+    let put = || vec![TxnOp::Put(Put { key: "a".into(), ..Put::default() })];
+    let without_syncs = |txn| Script::new().call(Request::Txn(txn), |script| script).kinds();
+    assert_eq!(without_syncs(Txn { success: put(), ..Txn::default() }), ["response_before_sync"]);
+    assert_eq!(without_syncs(Txn { failure: put(), ..Txn::default() }), [""; 0]);
+}
+
+#[test]
 fn a_drivers_response_may_stand_before_its_cause_until_its_latest_time() {
     let write = |steps| Script::new().driver_call(put(), steps).replicate(M1, M2, at(2, 2), entry(2, 3)).heartbeat(1).kinds();
     assert!(write(4).is_empty());
