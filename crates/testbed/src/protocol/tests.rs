@@ -201,7 +201,10 @@ fn a_sync_covers_what_was_written_since_the_last_one_and_nothing_left_over() {
     sync(&[]);
     let end = write(write(0, 1), 2);
     sync(&[1, 2]);
-    write(end, 3);
+    let end_of_third = write(end, 3);
+    tap.written(1, end..end + 10);
+    sync(&[]);
+    tap.written(1, end + 10..end_of_third);
     sync(&[3]);
     write(0, 9);
     sync(&[9]);

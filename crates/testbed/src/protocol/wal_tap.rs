@@ -1,6 +1,7 @@
 //! The records that each sync of a member's WAL makes durable.
 //!
-//! A segment is read when it is synced, from where the last sync ended. etcd flushes whole records before it syncs, so no write needs decoding.
+//! A segment is read when it is synced, from where the last sync ended, so no write needs decoding. etcd flushes whole records before it
+//! syncs. If a build does not, a record that is only partly written counts for the next sync.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -40,7 +41,7 @@ pub(crate) struct Unsynced {
     pub(super) records: Vec<WalRecord>,
     /// The offset behind the last of them.
     end: u64,
-    /// Whether nothing but free space follows them.
+    /// Whether nothing but free space, or the beginning of a record, follows them.
     pub(super) is_whole: bool,
 }
 
@@ -98,11 +99,21 @@ impl WalTap {
 impl Unsynced {
     /// Reads up to an offset, the end of the file, or the zeros that etcd has preallocated.
     fn read(&mut self, segment: &File, until: u64) -> io::Result<()> {
-        let size = segment.metadata()?.len().min(until);
+        let length = segment.metadata()?.len();
+        let size = length.min(until);
         while self.end < size {
             let mut offset = self.end;
-            let read_exact = |buffer: &mut [u8]| segment.read_exact_at(buffer, offset).map(|()| offset += buffer.len() as u64);
-            let Some((record, padding)) = Record::read(read_exact, size)? else { break };
+            let read_exact = |buffer: &mut [u8]| {
+                let start = offset;
+                offset += buffer.len() as u64;
+                // The preallocated zeros would complete the record, and it would decode as an entry that nobody wrote.
+                if offset > size { Err(io::ErrorKind::UnexpectedEof.into()) } else { segment.read_exact_at(buffer, start) }
+            };
+            let (record, padding) = match Record::read(read_exact, length) {
+                Ok(Some(read)) => read,
+                Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
+                _ => break,
+            };
             self.records.extend(record.into_payload()?.map(recorded));
             self.end = offset + u64::from(padding);
         }
