@@ -18,7 +18,7 @@ mod response;
 mod tests;
 
 use omitted_leases::OmittedLeases;
-use response::{Mismatch, View, is_unpinned_stream, mismatch, omitted_lease, previous_mismatch};
+use response::{Mismatch, View, is_unpinned_stream, miscounted, mismatch, omitted_lease, previous_mismatch};
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -241,7 +241,7 @@ impl Reads {
         if i64::try_from(existing) != Ok(deleted) {
             let at = before.revision;
             let what = format!("the response counts {deleted} deleted keys; at revision {at} {existing} existed");
-            self.add(call, at, &Mismatch { kind: &WRONG_COUNT, key: delete.key.clone(), what, is_real: false });
+            self.add(call, at, &miscounted(&delete.key, &delete.range_end, what));
         }
         self.previous(call, range, delete.prev_kv, prev_kvs, before);
     }
@@ -271,6 +271,7 @@ fn anomaly(call: &ReplayedCall<'_>, at: Revision, mismatch: &Mismatch, run_tag: 
         format!("At {:.3} s {how} {call_name} received from {} a response for revision {at}.", seconds(done), invoke.member.name()),
         format!("However, {}.", mismatch.what),
     ];
-    let (keys, orders) = (vec![mismatch.key.to_text()], order_names(run_tag, &invoke.orders));
+    let keys = mismatch.key.iter().map(Blob::to_text).collect();
+    let orders = order_names(run_tag, &invoke.orders);
     Anomaly { revision: Some(at), keys, orders, ..Anomaly::of_member(invoke.member, explanation) }
 }

@@ -75,7 +75,8 @@ fn count_changes(operations: &[(&TxnOp, &TxnResponse)], key: &Blob, mut exists: 
 /// A difference between a response and the key space.
 pub(super) struct Mismatch {
     pub(super) kind: &'static AnomalyKind,
-    pub(super) key: Blob,
+    /// `None` if it concerns a whole range. The start of a range need not be a key.
+    pub(super) key: Option<Blob>,
     /// In words, as the rest of a sentence that begins with "However".
     pub(super) what: String,
     /// Whether the returned content existed at some other revision.
@@ -162,7 +163,7 @@ pub(super) fn previous_mismatch<'key>(
     if !is_requested {
         let key = returned.first()?.key.clone();
         let what = format!("the response has the previous value of {}, which was not requested", key.to_text());
-        return Some(Mismatch { kind: &WRONG_PREV_KV, key, what, is_real: false });
+        return Some(Mismatch { kind: &WRONG_PREV_KV, key: Some(key), what, is_real: false });
     }
     let mismatch = returned.iter().zip_longest(replaced).find_map(|pair| match pair {
         EitherOrBoth::Both(kv, right) if kv == right => None,
@@ -179,7 +180,7 @@ pub(super) fn previous_mismatch<'key>(
 fn missing(right: &KeyValue) -> Mismatch {
     let what =
         format!("the response lacks {}, which had version {} since revision {}", right.key.to_text(), right.version, right.mod_revision);
-    Mismatch { kind: &MISSING_KEY, key: right.key.clone(), what, is_real: false }
+    Mismatch { kind: &MISSING_KEY, key: Some(right.key.clone()), what, is_real: false }
 }
 
 /// A difference in the counts of a response whose keys are right.
@@ -190,7 +191,16 @@ fn wrong_count(range: &Range, found: &RangeResponse, count: usize, more: bool) -
         (true, false) => "the response reports that more keys follow, and none do".to_owned(),
         (true, true) => return None,
     };
-    Some(Mismatch { kind: &WRONG_COUNT, key: range.key.clone(), what, is_real: false })
+    Some(miscounted(&range.key, &range.range_end, what))
+}
+
+/// A wrong count of one key, or of the range from `key` to `range_end`.
+pub(super) fn miscounted(key: &Blob, range_end: &Blob, what: String) -> Mismatch {
+    if range_end.is_empty() {
+        return Mismatch { kind: &WRONG_COUNT, key: Some(key.clone()), what, is_real: false };
+    }
+    let what = format!("for the range from {} to {} {what}", key.to_text(), range_end.to_text());
+    Mismatch { kind: &WRONG_COUNT, key: None, what, is_real: false }
 }
 
 /// A key that was returned with wrong content; `right` is `None` if it did not exist.
@@ -209,7 +219,7 @@ fn differing(kv: &KeyValue, right: Option<&KeyValue>, versions: &Versions) -> Mi
     let name = kv.key.to_text();
     let kind = if right.is_some() { &WRONG_VALUE } else { &PHANTOM_KEY };
     let what = format!("{name} is returned as version {} of revision {}, `{}`; {was}", kv.version, kv.mod_revision, shown(&kv.value));
-    Mismatch { kind, key: kv.key.clone(), what, is_real: versions.knows(kv) }
+    Mismatch { kind, key: Some(kv.key.clone()), what, is_real: versions.knows(kv) }
 }
 
 /// Whether a key was returned correctly. The keys are already known to be equal.
@@ -260,12 +270,12 @@ fn sorted_mismatch(range: &Range, found: &RangeResponse, all: Vec<&KeyValue>, li
     let mut places = found.kvs.iter().filter_map(right).zip(&expected);
     if let Some((kv, place)) = places.find(|(kv, place)| !is_unordered && compare(range, kv, place) != Ordering::Equal) {
         let what = format!("the response has {} where {} belongs", kv.key.to_text(), place.key.to_text());
-        return Some(Mismatch { kind: &WRONG_ORDER, key: kv.key.clone(), what, is_real: false });
+        return Some(Mismatch { kind: &WRONG_ORDER, key: Some(kv.key.clone()), what, is_real: false });
     }
     let mut seen = FxHashSet::default();
     if let Some(twice) = found.kvs.iter().find(|kv| !seen.insert(kv.key.as_bytes())) {
         let what = format!("the response has {} twice", twice.key.to_text());
-        return Some(Mismatch { kind: &WRONG_ORDER, key: twice.key.clone(), what, is_real: false });
+        return Some(Mismatch { kind: &WRONG_ORDER, key: Some(twice.key.clone()), what, is_real: false });
     }
     if let Some(beyond) = found.kvs.get(shown) {
         return Some(differing(beyond, None, versions));
