@@ -85,9 +85,19 @@ impl Automatic {
         self.audited_at = Some(at);
     }
 
-    /// Whether a compaction happened, or had to.
+    /// Whether a compaction happened, or the load lasted long enough for one.
     pub(super) fn applies(&self) -> bool {
-        !self.reports.is_empty() || self.overdue().is_some()
+        !self.reports.is_empty() || self.overdue().is_some() || self.lacking().is_some()
+    }
+
+    /// Why there is no evidence, if the load lasted long enough for an automatic compaction and none was seen. A stall or an election
+    /// excuses the leader, but does not show that it ever compacts.
+    pub(super) fn lacking(&self) -> Option<String> {
+        let owed = self.owed_after(&self.writes)?;
+        if !self.reports.is_empty() || self.compacted >= owed {
+            return None;
+        }
+        Some("No automatic compaction was seen, and no leader committed writes for long enough to show that one is missing.".to_owned())
     }
 
     /// Returns how many compactions it has judged.
@@ -162,10 +172,15 @@ mod tests {
     use ticketcd_history::request::{Put, Request};
 
     use super::*;
-    use crate::testing::{Etcd, anomalies_of};
+    use crate::core::verdict::Verdict;
+    use crate::testing::{Etcd, Record, anomalies_of, finding_of};
+
+    fn found(retention: Retention, seconds: u64, compacted: Revision, stall: Nanos) -> Vec<String> {
+        anomalies_of(&record(retention, seconds, compacted, stall), "compaction")
+    }
 
     /// One write a second, so the last revision is `seconds + 1`. The members are audited right after it.
-    fn found(retention: Retention, seconds: u64, compacted: Revision, stall: Nanos) -> Vec<String> {
+    fn record(retention: Retention, seconds: u64, compacted: Revision, stall: Nanos) -> Record {
         let mut etcd = Etcd::default();
         for second in 0..seconds {
             etcd.wait(if second % 8 == 0 { SECOND + stall } else { SECOND });
@@ -179,7 +194,18 @@ mod tests {
                 closed.outcome.as_mut().unwrap().after.compact_revision = compacted;
             }
         }
-        anomalies_of(&record, "compaction")
+        record
+    }
+
+    #[test]
+    fn a_stall_that_excuses_a_missing_compaction_earns_no_pass() {
+        let verdict = |seconds, compacted| {
+            let record = record(Retention::PeriodNanos(2 * SECOND), seconds, compacted, 2 * SECOND);
+            finding_of(&record, "compaction").map(|finding| finding.verdict)
+        };
+        assert_eq!(verdict(20, -1), Some(Verdict::Unknown));
+        assert_eq!(verdict(20, 3), Some(Verdict::Pass));
+        assert_eq!(verdict(5, -1), None, "the load was too short for one");
     }
 
     #[test]

@@ -128,7 +128,8 @@ impl Check for Compaction {
         if let Some(automatic) = &self.automatic {
             counts.insert(AUTOMATIC_COMPACTIONS.name.to_owned(), automatic.judge(&mut self.anomalies));
         }
-        self.anomalies.into_finding(&CHECK, counts, None)
+        let lacking = self.automatic.as_ref().filter(|_| self.anomalies.is_empty()).and_then(Automatic::lacking);
+        self.anomalies.into_finding(&CHECK, counts, lacking)
     }
 }
 
