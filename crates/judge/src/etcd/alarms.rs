@@ -12,14 +12,14 @@ use super::calls::Call;
 use super::switch::{Change, Period, Switch};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::evidence::Evidence;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::spill::SpillMap;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
-use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
 use ticketcd_history::names::CheckName;
@@ -31,7 +31,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Alarms.as_str(),
     promise: "An alarm stays listed until it is disarmed, no write that it forbids succeeds meanwhile, and the periodic corruption check notices a corrupted member.",
     source: "etcd's guides to maintenance (space quota) and to data corruption",
-    kinds: &[&PUT_DESPITE_ALARM, &WRITE_DESPITE_CORRUPTION, &WRONG_ALARMS, &CORRUPTION_UNNOTICED],
+    kinds: &[&PUT_DESPITE_ALARM, &WRITE_DESPITE_CORRUPTION, &WRONG_ALARMS, &CORRUPTION_UNNOTICED, &HEALTHY_MEMBER_BLAMED],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -50,6 +50,9 @@ static CORRUPTION_UNNOTICED: AnomalyKind = AnomalyKind::new(
     "A follower's hash differed from the leader's for ten periods of `--corrupt-check-time` and at least 10 s, and no alarm was raised.",
 )
 .with_details("The fault `corrupt` tests this.");
+static HEALTHY_MEMBER_BLAMED: AnomalyKind =
+    AnomalyKind::new("healthy_member_blamed", "One member was corrupted, and the CORRUPT alarm named another.")
+        .with_details("An operator would replace the healthy member. An alarm without a member ID, as etcd 3.5 raises it, is accepted.");
 
 /// What a successful call did that an alarm forbids. `NOSPACE` forbids only the first.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +91,8 @@ pub struct Alarms {
     corrupt: Vec<Range<Nanos>>,
     /// Each corrupted member that raised no alarm, with its fault, the end of that, and how long it waited.
     unnoticed: Vec<(MemberIndex, u32, Nanos, Nanos)>,
+    /// What each member reported, whenever that changed.
+    roles: BTreeMap<MemberIndex, Vec<Role>>,
     /// The writes since the first alarm, numbered, with when each was sent and done.
     writes: SpillMap<(Call, Write, Nanos, Nanos)>,
     write_count: i64,
@@ -96,6 +101,13 @@ pub struct Alarms {
     raised: u64,
     acknowledged: u64,
     puts_rejected: u64,
+}
+
+/// A member's ID, which changes when it is replaced, and whether it leads.
+struct Role {
+    since: Nanos,
+    member_id: u64,
+    is_leader: bool,
 }
 
 impl Check for Alarms {
@@ -112,6 +124,13 @@ impl Check for Alarms {
             && let FaultStage::Effect(FaultEffect::CorruptionUnnoticed { member, waited }) = *stage
         {
             self.unnoticed.push((member, *fault, *at, waited));
+        }
+        if let Observation::Event(Event::Sample(MemberSample { member, at, status: Some(status), .. })) = observation {
+            let role = Role { since: *at, member_id: status.member_id, is_leader: status.leader_id == status.member_id };
+            let roles = self.roles.entry(*member).or_default();
+            if roles.last().is_none_or(|last| last.member_id != role.member_id || last.is_leader != role.is_leader) {
+                roles.push(role);
+            }
         }
         let Observation::Call(invoke, returned) = *observation else { return };
         match (&invoke.request, returned) {
@@ -151,6 +170,15 @@ impl Check for Alarms {
                 lacking = Some(format!("{what} Another fault may have kept the leader from checking."));
             }
         }
+        for fault in end.faults.iter().filter(|fault| fault.corrupts) {
+            let Some((at, anomaly)) = self.alarm_for_another_member(fault) else { continue };
+            if end.was_alone(fault.fault) && !self.has_led_during(fault) {
+                anomalies.add(&HEALTHY_MEMBER_BLAMED, at, anomaly);
+            } else {
+                lacking =
+                    Some(format!("{} The corrupted member was the leader, or another fault was in force.", anomaly.explanation.join(" ")));
+            }
+        }
         let counts = evidence([
             ("alarms_raised", self.raised),
             (ALARMS_ACKNOWLEDGED.name, self.acknowledged),
@@ -187,6 +215,28 @@ impl Alarms {
             self.acknowledged += u64::from(is_raised && matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. })));
             self.switches.entry(request.alarm.member_id).or_default().set(is_raised, change);
         }
+    }
+
+    /// The first list during a corruption that names a member which was not corrupted.
+    fn alarm_for_another_member(&self, fault: &FaultWindow) -> Option<(Nanos, Anomaly)> {
+        let [corrupted] = fault.members[..] else { return None };
+        let own_roles = self.roles.get(&corrupted)?;
+        let is_wrong = |alarm: &&Alarm| {
+            alarm.kind == AlarmKind::Corrupt && alarm.member_id != 0 && own_roles.iter().all(|role| role.member_id != alarm.member_id)
+        };
+        let mut lists = self.lists.iter().filter(|(_, during, _)| fault.is_in_force(during.start, during.start));
+        let (call, at, blamed_id) =
+            lists.find_map(|(call, during, listed)| Some((call, during.end, listed.iter().find(is_wrong)?.member_id)))?;
+        let blamed = self.roles.iter().find(|(_, roles)| roles.iter().any(|role| role.member_id == blamed_id));
+        let blamed = blamed.map_or_else(|| format!("member {blamed_id:x}"), |(member, _)| member.name());
+        let contradiction = format!("Only the database of {} had been altered.", corrupted.name());
+        Some((at, call.contradicted(&self.run_tag, at, &format!("listed a CORRUPT alarm for {blamed}"), contradiction)))
+    }
+
+    /// A leader takes its own hash for the right one, so a corrupted leader blames a follower.
+    fn has_led_during(&self, fault: &FaultWindow) -> bool {
+        let mut roles = fault.members.iter().filter_map(|member| self.roles.get(member)).flatten();
+        roles.any(|role| role.is_leader && fault.is_in_force(role.since, role.since))
     }
 
     fn check_writes_under_corrupt(&self, anomalies: &mut Anomalies) {
@@ -239,6 +289,8 @@ mod tests {
     use super::*;
     use crate::core::verdict::Verdict;
     use crate::testing::{Etcd, anomalies_of, finding_of};
+    use ticketcd_history::event::MemberStatus;
+    use ticketcd_history::fault::{DiskChange, FaultAction};
     use ticketcd_history::request::{Put, Txn, delete, get};
 
     const ALARM: Alarm = Alarm { member_id: 1, kind: AlarmKind::NoSpace };
@@ -316,6 +368,24 @@ mod tests {
         };
         assert_eq!(judged(1).anomalies[0].kind, "corruption_unnoticed");
         assert_eq!(judged(2).verdict, Verdict::Unknown);
+    }
+
+    #[test]
+    fn the_alarm_must_name_the_corrupted_member_or_none() {
+        let judged = |blamed_id, leader_id| {
+            let mut etcd = Etcd::default();
+            let member = MemberIndex(1);
+            let actions = vec![FaultAction::Disk { member, change: DiskChange::Corrupted }];
+            let stage = FaultStage::Injected { members: vec![member], actions, leader: None };
+            etcd.record(|at| Event::Fault(FaultEvent { fault: 0, at, stage }));
+            let status = Some(MemberStatus { member_id: 2, leader_id, ..MemberStatus::default() });
+            etcd.record(|at| Event::Sample(MemberSample { member, at, status, took: 0 }));
+            call(&mut etcd, AlarmAction::List, &[Alarm { member_id: blamed_id, kind: AlarmKind::Corrupt }]);
+            finding_of(&etcd.finish(), "alarms").unwrap()
+        };
+        assert_eq!([judged(2, 1).verdict, judged(0, 1).verdict], [Verdict::Pass; 2]);
+        assert_eq!(judged(3, 1).anomalies[0].kind, "healthy_member_blamed");
+        assert_eq!(judged(3, 2).verdict, Verdict::Unknown, "a corrupted leader blames a follower");
     }
 
     #[test]

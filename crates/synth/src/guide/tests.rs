@@ -31,6 +31,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 78] = [
     ("authorization", "forged_token_accepted"),
     ("alarms", "wrong_alarms"),
     ("alarms", "corruption_unnoticed"),
+    ("alarms", "healthy_member_blamed"),
     ("availability", "ready_without_quorum"),
     ("availability", "not_live_without_quorum"),
     ("compaction", "retention_violated"),
