@@ -168,6 +168,7 @@ mod tests {
             CoveragePoint::LeaseCheckpoint,
             CoveragePoint::ProbedInIsolation,
             CoveragePoint::VoterAdded,
+            CoveragePoint::UnsafeVoterRefused,
         ];
         assert_eq!(allowed, CoveragePoint::of_etcd().filter(|coverage_point| !directed.contains(coverage_point)).collect());
     }

@@ -616,6 +616,8 @@ pub enum FaultEffect {
     CorruptionNoticed { member: MemberIndex, after: Nanos },
     /// The hashes of the corrupted member and the leader differed for this long, and no alarm was raised.
     CorruptionUnnoticed { member: MemberIndex, waited: Nanos },
+    /// While this new voter had not started, the cluster refused another one to protect its quorum.
+    RefusedBeyondQuorum { member: MemberIndex },
 }
 
 recorded!(enum FaultEffect {
@@ -633,7 +635,7 @@ recorded!(enum FaultEffect {
     32 => InstancePaused { instance }, 33 => InstanceEnded { instance }, 34 => WatchesBroken { streams },
     35 => RequestsLost { reads, writes }, 36 => SaleReached { sold, stock, held }, 37 => HeldInVain { held },
     38 => AddedAsVoter { member }, 39 => AddedBeyondQuorum { member }, 40 => ProbedInIsolation { member, is_live, is_ready },
-    41 => CorruptionNoticed { member, after }, 42 => CorruptionUnnoticed { member, waited },
+    41 => CorruptionNoticed { member, after }, 42 => CorruptionUnnoticed { member, waited }, 43 => RefusedBeyondQuorum { member },
 });
 
 /// Why a fault was not injected.

@@ -352,6 +352,7 @@ impl Explain for FaultEffect {
             }
             Self::AddedAsVoter { member } => format!("{} counted towards the quorum before it had started", member.name()),
             Self::AddedBeyondQuorum { member } => format!("another voter was added before {} had started", member.name()),
+            Self::RefusedBeyondQuorum { member } => format!("another voter was refused before {} had started", member.name()),
             Self::ProbedInIsolation { member, is_live, is_ready } => {
                 let [live, ready] = [is_live, is_ready].map(|is_so| if *is_so { "" } else { "not " });
                 format!("while it was isolated, {} was {live}live and {ready}ready", member.name())

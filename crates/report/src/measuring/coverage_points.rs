@@ -98,6 +98,8 @@ pub enum CoveragePoint {
     ProbedInIsolation,
     /// A new member was added with a vote, and caught up.
     VoterAdded,
+    /// etcd refused a fourth voter while only two of three had started.
+    UnsafeVoterRefused,
     /// Several buyers wanted the last ticket of a type at once.
     LastTicketContested,
     /// An order took exactly the tickets that were left of a type.
@@ -184,6 +186,7 @@ impl CoveragePoint {
         LeaseCheckpoint => "lease checkpoint",
         ProbedInIsolation => "readiness without a quorum",
         VoterAdded => "voter added directly",
+        UnsafeVoterRefused => "unsafe voter refused",
         LastTicketContested => "race for the last ticket",
         ExactlyWhatIsLeft => "order for exactly what is left",
         MoreThanIsLeft => "order for more than is left",
@@ -335,6 +338,7 @@ impl CoveragePoints {
             }
             FaultEffect::MemberReplaced { .. } if std::mem::take(&mut self.is_adding_voter) => CoveragePoint::VoterAdded,
             FaultEffect::MemberReplaced { .. } => CoveragePoint::Learner,
+            FaultEffect::RefusedBeyondQuorum { .. } => CoveragePoint::UnsafeVoterRefused,
             FaultEffect::CorruptionNoticed { .. } => CoveragePoint::CorruptionAlarm,
             FaultEffect::ProbedInIsolation { .. } => CoveragePoint::ProbedInIsolation,
             _ => return,

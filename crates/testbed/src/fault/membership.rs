@@ -24,6 +24,9 @@ use crate::testbed::{Capability, Route, Testbed};
 /// The fewest members of which one can be removed while it is down.
 pub(super) const MEMBERS_MIN: u8 = 3;
 
+/// How often a voter too many is requested until etcd gives a definite response.
+const SURPLUS_ATTEMPTS: usize = 3;
+
 /// How long a request may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -321,14 +324,21 @@ pub(super) async fn join(
     }
     let is_running = |other| executor.testbed.member(other).is_ok_and(|control| control.is_running());
     let lagging = await_known_everywhere(id, others, is_running, |client| client.member_list(REQUEST_TIMEOUT)).await;
-    let surplus = if as_voter && lagging.is_empty() { add_beyond_quorum(executor, others).await } else { None };
-    effects.extend(surplus.iter().map(|_| FaultEffect::AddedBeyondQuorum { member }));
+    let surplus_url = format!("{ABSENT_LEARNER}0");
+    let has_surplus = if as_voter { add_beyond_quorum(executor, others, &lagging, &surplus_url).await } else { None };
+    match has_surplus {
+        Some(true) => effects.push(FaultEffect::AddedBeyondQuorum { member }),
+        Some(false) => effects.push(FaultEffect::RefusedBeyondQuorum { member }),
+        None => {}
+    }
     // etcd exits if it can ask nobody.
     if lagging.len() < others.len() {
         executor.testbed.links().hide_from_new_member(lagging);
     }
     let mut members = initial_cluster(listed, member);
-    members.extend(surplus.map(|peer_url| ("absent".to_owned(), peer_url)));
+    if has_surplus == Some(true) {
+        members.push(("absent".to_owned(), surplus_url));
+    }
     let started = executor.rejoin(member, members).await;
     executor.testbed.links().learn(id, member);
     actions.push(FaultAction::Process(started));
@@ -348,14 +358,41 @@ pub(super) async fn join(
 }
 
 /// Asks for a fourth voter while only two of three have started, which etcd's strict check must refuse (`IsReadyToAddVotingMember`).
-/// Returns its peer URL if it was added.
-async fn add_beyond_quorum(executor: &FaultExecutor, others: &[(MemberIndex, Client)]) -> Option<String> {
-    let [(_, client), _] = others else { return None };
-    if executor.cluster.switch("--strict-reconfig-check") == Some(false) {
+/// Returns whether it was added, or `None` if that check was not tested.
+async fn add_beyond_quorum(
+    executor: &FaultExecutor,
+    others: &[(MemberIndex, Client)],
+    lagging: &[MemberIndex],
+    peer_url: &str,
+) -> Option<bool> {
+    if others.len() != 2 || executor.cluster.switch("--strict-reconfig-check") == Some(false) {
         return None;
     }
-    let peer_url = format!("{ABSENT_LEARNER}0");
-    client.add_voter(vec![peer_url.clone()], REQUEST_TIMEOUT).await.ok().map(|_| peer_url)
+    // A member that lags does not know the third voter yet, so it may rightly accept another.
+    let informed: Vec<_> = others.iter().filter(|(other, _)| !lagging.contains(other)).collect();
+    for (_, client) in informed.into_iter().cycle().take(SURPLUS_ATTEMPTS) {
+        match client.add_voter(vec![peer_url.to_owned()], REQUEST_TIMEOUT).await {
+            Ok(_) => return Some(true),
+            Err(error) => {
+                // An earlier request may have been applied without a response.
+                let listed = client.member_list(REQUEST_TIMEOUT).await.unwrap_or_default();
+                if listed.iter().flat_map(|listed| &listed.peer_urls).any(|url| url == peer_url) {
+                    return Some(true);
+                }
+                if protects_quorum(&error) {
+                    return Some(false);
+                }
+            }
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+    None
+}
+
+/// Whether it is one of the two errors of etcd's strict check (`mayAddMember`). A timeout, for example, shows nothing.
+fn protects_quorum(error: &ClientError) -> bool {
+    const REFUSALS: [&str; 2] = ["etcdserver: re-configuration failed due to not enough started members", "etcdserver: unhealthy cluster"];
+    matches!(error, ClientError::Call { message, .. } if REFUSALS.contains(&message.as_str()))
 }
 
 /// A member publishes its name once it has caught up.
