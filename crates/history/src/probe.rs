@@ -8,8 +8,10 @@ use crate::{MemberIndex, Nanos};
 /// How often a probe is attempted before it counts as failing.
 pub const ATTEMPTS: usize = 3;
 
-/// The [`ProbeFailure::request`] that fails by succeeding.
+/// A [`ProbeFailure::request`] that fails by succeeding.
 pub const FORGED_TOKEN: &str = "A range request with a forged token";
+/// The other one.
+pub const NO_TOKEN: &str = "A range request without a token";
 
 /// One attempt of a probe has ended. A probe is a few requests that belong together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use itertools::Itertools as _;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::names::CheckName;
-use ticketcd_history::probe::{ATTEMPTS, Control, FORGED_TOKEN, ProbeAttempt, ProbeFailure};
+use ticketcd_history::probe::{ATTEMPTS, Control, FORGED_TOKEN, NO_TOKEN, ProbeAttempt, ProbeFailure};
 use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
@@ -136,7 +136,7 @@ impl Availability {
         let key = (*member, probe.clone());
         match failure {
             // The check `authorization` reports it.
-            Some(failure) if failure.request == FORGED_TOKEN => {}
+            Some(failure) if [FORGED_TOKEN, NO_TOKEN].contains(&failure.request.as_str()) => {}
             Some(failure) => {
                 self.failed_attempts += 1;
                 let (last, failures) = self.failing.entry(key).or_default();
@@ -202,14 +202,16 @@ mod tests {
     }
 
     #[test]
-    fn a_forged_token_that_is_accepted_once_is_a_matter_of_authorization() {
-        let mut etcd = Etcd::default();
-        let failure = ProbeFailure { request: FORGED_TOKEN.to_owned(), error: "its signature was altered".to_owned(), control: None };
-        let failure = Some(Box::new(failure));
-        etcd.record(|at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "forged tokens".to_owned(), failure }));
-        let record = etcd.finish();
-        assert_eq!(anomalies_of(&record, "authorization"), ["forged_token_accepted"]);
-        assert!(finding_of(&record, "availability").is_none());
+    fn a_forged_or_missing_token_that_is_accepted_once_is_a_matter_of_authorization() {
+        for (request, kind) in [(FORGED_TOKEN, "forged_token_accepted"), (NO_TOKEN, "unauthorized")] {
+            let mut etcd = Etcd::default();
+            let failure = ProbeFailure { request: request.to_owned(), error: "its signature was altered".to_owned(), control: None };
+            let failure = Some(Box::new(failure));
+            etcd.record(|at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "forged tokens".to_owned(), failure }));
+            let record = etcd.finish();
+            assert_eq!(anomalies_of(&record, "authorization"), [kind]);
+            assert!(finding_of(&record, "availability").is_none());
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use ticketcd_history::auth::ANONYMOUS;
 use ticketcd_history::error_table::Cause;
-use ticketcd_history::probe::FORGED_TOKEN;
+use ticketcd_history::probe::{FORGED_TOKEN, NO_TOKEN};
 
 use super::{Probed, Session, failure, named};
 use crate::etcd::CallError;
@@ -22,9 +22,9 @@ impl Session<'_> {
             outcome => CallError::response(outcome).map(|_| true).map_err(|error| failure("A range request", error)),
         };
         let present = |token: &str| token.parse().map(|token| stranger.channel().transport.set_token(token)).is_ok();
-        // A member that needs no token at all does not look at a forged one either.
+        // etcd issues a token only while authentication is enabled, so it must ask for one now.
         if is_served().await? {
-            return Ok(());
+            return Err(failure(NO_TOKEN, "it was served"));
         }
         for (difference, token) in forgeries(issued.token()) {
             if present(&token) && is_served().await? {

@@ -36,7 +36,7 @@ use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::Event;
 use ticketcd_history::names::CheckName;
-use ticketcd_history::probe::{FORGED_TOKEN, ProbeAttempt};
+use ticketcd_history::probe::{FORGED_TOKEN, NO_TOKEN, ProbeAttempt};
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, seconds};
@@ -135,6 +135,11 @@ impl Check for Authorization {
             {
                 let what = format!("At {:.3} s {} served a read for a token although {}.", seconds(*at), member.name(), failure.error);
                 self.anomalies.add(&FORGED_TOKEN_ACCEPTED, *at, Anomaly::of_member(*member, vec![what]));
+            }
+            Observation::Event(Event::Probe(ProbeAttempt { member, at, failure: Some(failure), .. })) if failure.request == NO_TOKEN => {
+                let what =
+                    format!("At {:.3} s {} served a read without a token, although authentication was on.", seconds(*at), member.name());
+                self.anomalies.add(&UNAUTHORIZED, *at, Anomaly::of_member(*member, vec![what]));
             }
             Observation::Revision(revision) if self.changes > 0 => self.lease_keys.observe_revision(revision),
             Observation::Revision(revision) => self.lease_keys.is_incomplete |= revision.events.iter().any(|event| event.kv.lease != 0),
