@@ -19,7 +19,7 @@ use crate::event::Event;
 use crate::{Nanos, OrderKey};
 
 /// Two clocks drift apart by at most one part in this many: NTP slews each by up to 500 ppm.
-const DRIFT_ONE_IN: i64 = 1_000;
+pub const DRIFT_ONE_IN: i64 = 1_000;
 
 /// The widest interval of an offset while all drivers are near the coordinator. A member waits this long before it restarts, and a
 /// compaction before it is sent, because the checks rely on the order of both in the history.

@@ -121,6 +121,23 @@ fn on_several_clocks_a_cancellation_excuses_a_confirmation_just_before_it() {
 }
 
 #[test]
+fn the_measured_error_of_the_clocks_decides_which_cancellations_excuse() {
+    let found = |error| {
+        let mut shop = shop();
+        let first = shop.buy(0, "ann", "e1", &[("pink", 2)], RequestOutcome::Responded);
+        shop.buy(0, "bob", "e1", &[("pink", 6)], RequestOutcome::UnknownNotApplied);
+        shop.buy(1, "cid", "e1", &[("pink", 4)], RequestOutcome::UnknownNotApplied);
+        shop.wait(SECOND / 10);
+        shop.cancel(first, RequestOutcome::Responded);
+        let mut record = answering(shop, &OrderOutcome::Sold { revision: NO_REVISION });
+        record.measure_clocks(2, error);
+        anomalies_of(&record, "answers")
+    };
+    assert_eq!(found(SECOND / 10), NONE);
+    assert_eq!(found(SECOND / 1_000), ["confirmed_beyond_stock"]);
+}
+
+#[test]
 fn a_drivers_last_confirmations_prove_nothing_if_the_record_is_cut_short() {
     let cut_after = |wait| {
         let mut shop = shop();

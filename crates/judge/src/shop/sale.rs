@@ -89,6 +89,7 @@ pub(super) struct Order {
     pub(super) outcome: Outcome,
     /// When it got its response.
     pub(super) at: Nanos,
+    pub(super) sent: Nanos,
     idempotency_key: Option<Blob>,
     /// The ids in its confirmations.
     pub(super) ids: Vec<Blob>,
@@ -211,6 +212,7 @@ impl SaleTally {
             lines: placed.items.iter().map(line).collect(),
             outcome: Outcome::Unknown,
             at: placed.sent,
+            sent: placed.sent,
             idempotency_key: None,
             ids: Vec::new(),
             paid_cents: None,

@@ -116,6 +116,20 @@ fn a_cancellation_after_the_second_confirmation_excuses_nothing() {
 }
 
 #[test]
+fn on_several_clocks_a_later_cancellation_excuses_only_within_their_error() {
+    let found = |error| {
+        let mut shop = hall(10);
+        collide(&mut shop, 7, false, Responded);
+        shop.wait(100_000_000);
+        shop.cancel(OrderKey { buyer: 1, sequence: 1 }, Responded);
+        let mut record = close(shop);
+        record.measure_clocks(3, error);
+        finding_of(&record, "answers").unwrap().verdict
+    };
+    assert_eq!([found(100_000_000), found(1_000_000)], [Verdict::Pass, Verdict::Violation]);
+}
+
+#[test]
 fn a_record_that_is_cut_short_may_lack_another_drivers_cancellation() {
     let cut_with = |drivers| {
         let mut shop = hall(10);

@@ -1,9 +1,10 @@
 //! Ways to make a valid record invalid, by editing its events.
 
 use super::Record;
+use ticketcd_history::driver::{DriverIndex, DriverInfo, DriverSample};
 use ticketcd_history::event::Event;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
-use ticketcd_history::{Blob, MemberIndex, Revision};
+use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 
 impl Record {
     /// The member's watch that was to resume at a revision finds it compacted: it is cancelled, and another resumes at the
@@ -47,6 +48,16 @@ impl Record {
                 _ => {}
             }
         }
+    }
+
+    /// The run had drivers, whose clocks were measured with this error just before its end.
+    pub fn measure_clocks(&mut self, drivers: u8, error: Nanos) {
+        self.info.drivers = DriverInfo::sharing(drivers.into(), drivers);
+        let Some(Event::Ended(ended)) = self.events.last() else { return };
+        let at = ended.at;
+        let sample = |driver| Event::DriverSample(DriverSample { driver, at, offset: 0, error, cpu_us: 0, late_us: 0, is_local: true });
+        let end = self.events.len() - 1;
+        self.events.splice(end..end, DriverIndex::all(drivers).map(sample));
     }
 
     /// No collector delivers the revision.

@@ -1,18 +1,19 @@
 //! Answers: the shop's responses to its buyers must be consistent, whatever it has stored.
 
+mod clocks;
 mod limit;
 mod seats;
 mod stock;
 
 use ticketcd_history::annotation::CancelPlaced;
 use ticketcd_history::event::{Event, MemberSample};
-use ticketcd_history::merging::clock::{ROUND_TRIP_MAX, uncertainty_max};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::web_shop::{Offer, WebShopEvent};
-use ticketcd_history::{Nanos, nanos, seconds};
+use ticketcd_history::{Nanos, seconds};
 use ticketcd_model::{Cents, Total};
 
+use self::clocks::Clocks;
 use self::limit::Limit;
 use self::seats::ConfirmedSeats;
 use self::stock::ConfirmedStock;
@@ -62,8 +63,7 @@ pub struct Answers {
     sale: SaleTally,
     /// A web shop may use ticketcd's keys in its own way, so only its offers say what is on sale.
     reads_keys: bool,
-    /// Only on one clock is it certain which orders were sent before a response.
-    has_one_clock: bool,
+    clocks: Clocks,
     /// The history has every event before this time.
     reached: Nanos,
     stock: ConfirmedStock,
@@ -82,7 +82,7 @@ impl Answers {
             limit: sale.shop.limit_per_user.map(Limit::new),
             sale,
             reads_keys: info.sources().api.is_none(),
-            has_one_clock: info.drivers.is_empty(),
+            clocks: Clocks::new(info.drivers.len()),
             reached: 0,
             stock: ConfirmedStock::default(),
             seats: ConfirmedSeats::default(),
@@ -93,6 +93,7 @@ impl Answers {
     }
 
     fn judge(&mut self, order: &Order) {
+        self.clocks.note_order(order.at.saturating_sub(order.sent));
         if order.lines.is_empty() || order.lines.iter().any(|line| self.sale.types[line.kind].initial.is_none()) {
             return;
         }
@@ -104,7 +105,7 @@ impl Answers {
             self.stock.confirm(&self.sale, order);
             self.report_beyond_stock(self.settled_until());
             self.report(&WRONG_AMOUNT, order, self.wrong_amount(order));
-        } else if order.outcome == Outcome::SoldOut && self.has_one_clock {
+        } else if order.outcome == Outcome::SoldOut && self.clocks.are_one() {
             self.refusals += 1;
             self.report(&FALSE_SOLD_OUT, order, self.false_sold_out(order));
         }
@@ -115,12 +116,11 @@ impl Answers {
     /// A driver's events are merged at their earliest time, so a sale can stand before the cancellation that freed its tickets.
     fn settled_until(&self) -> Nanos {
         let now = self.reached.max(self.sale.now);
-        // An order keeps the offset that its driver's clock had when it was placed. The factor allows for the drift since then.
-        if self.has_one_clock { Nanos::MAX } else { now.saturating_sub(2 * nanos(uncertainty_max(ROUND_TRIP_MAX))) }
+        if self.clocks.are_one() { Nanos::MAX } else { now.saturating_sub(self.clocks.margin_max()) }
     }
 
     fn report_beyond_stock(&mut self, until: Nanos) {
-        while let Some((order, what)) = self.stock.take_unexcused(&self.sale, until) {
+        while let Some((order, what)) = self.stock.take_unexcused(&self.sale, &self.clocks, until) {
             self.report(&CONFIRMED_BEYOND_STOCK, &order, Some(what));
         }
     }
@@ -168,7 +168,11 @@ impl Check for Answers {
         match observation {
             Observation::Event(event) => match (self.sale.observe(event), event) {
                 (Some(order), _) => self.judge(&order),
-                (None, Event::CancelPlaced(placed)) => self.seats.cancel(placed),
+                (None, Event::CancelPlaced(placed)) => {
+                    self.seats.cancel(placed);
+                    self.stock.cancel(&self.sale, placed);
+                }
+                (None, Event::DriverSample(sample)) => self.clocks.note_sample(sample),
                 (None, Event::WebShop(event)) if let (WebShopEvent::Listed(entry), Some(limit)) = (&**event, &mut self.limit) => {
                     limit.count_entry(&self.sale, entry);
                 }
@@ -197,8 +201,9 @@ impl Check for Answers {
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         let until = if end.complete { Nanos::MAX } else { self.settled_until() };
         self.report_beyond_stock(until);
-        let is_unsettled = self.seats.drop_suspects_after(until) || self.stock.take_unexcused(&self.sale, Nanos::MAX).is_some();
-        let shared = self.seats.report_shared(&self.sale, self.has_one_clock, &mut self.anomalies);
+        let is_unsettled =
+            self.seats.drop_suspects_after(until) || self.stock.take_unexcused(&self.sale, &self.clocks, Nanos::MAX).is_some();
+        let shared = self.seats.report_shared(&self.sale, &self.clocks, &mut self.anomalies);
         self.limit.iter().for_each(|limit| limit.report_listed(&self.sale, &mut self.anomalies));
         let unsettled = (is_unsettled && self.anomalies.is_empty())
             .then(|| "The record ends too soon to tell whether cancellations had freed the tickets of its last confirmations.".to_owned());

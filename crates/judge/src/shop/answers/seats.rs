@@ -7,6 +7,7 @@ use ticketcd_history::quantity::count;
 use ticketcd_history::{Nanos, OrderKey, seconds};
 
 use super::SEAT_CONFIRMED_TWICE;
+use super::clocks::Clocks;
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable};
 use crate::core::verdict::Anomaly;
@@ -63,12 +64,13 @@ impl ConfirmedSeats {
         self.suspects.extract_if(.., |(_, first, second)| first.at.max(second.at) > until).count() > 0
     }
 
-    /// Call this at the end, when every cancellation is known. On several clocks, a cancellation of either order may have come in between.
+    /// Call this at the end, when every cancellation is known. On several clocks, either order may have been the first.
     /// Returns the number of different seats that it has reported.
-    pub(super) fn report_shared(&self, sale: &SaleTally, has_one_clock: bool, anomalies: &mut Anomalies) -> u64 {
+    pub(super) fn report_shared(&self, sale: &SaleTally, clocks: &Clocks, anomalies: &mut Anomalies) -> u64 {
         let mut shared = FxHashSet::default();
-        let gave_way =
-            |one: &Confirmation, other: &Confirmation| self.cancelled.get(&one.order).is_some_and(|at| !has_one_clock || *at <= other.at);
+        let gave_way = |one: &Confirmation, other: &Confirmation| {
+            self.cancelled.get(&one.order).is_some_and(|at| *at <= clocks.latest_before(other.at))
+        };
         for ((kind, seat), first, second) in self.suspects.iter().filter(|(_, one, other)| !gave_way(one, other) && !gave_way(other, one)) {
             let [earlier, later] =
                 [first.order, second.order].map(|order| self.names.get(&order).cloned().unwrap_or_else(|| sale.id(order)));
