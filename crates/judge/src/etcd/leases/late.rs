@@ -7,6 +7,8 @@
 //! With lease checkpoints, a leader that has had a lease for five minutes writes its remaining time to the log, and later leaders renew it
 //! only by that much.
 
+use std::ops::RangeInclusive;
+
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +46,39 @@ pub(super) struct Abandoned {
     after_checkpoint: Option<Nanos>,
 }
 
+/// The intervals between faults and elections, and how many leases a new leader may have taken over before each.
+pub(super) struct CalmIntervals {
+    intervals: Vec<(Nanos, Nanos)>,
+    leases_before: Vec<u64>,
+}
+
+impl CalmIntervals {
+    pub(super) fn new(intervals: Vec<(Nanos, Nanos)>) -> Self {
+        Self { leases_before: vec![0; intervals.len()], intervals }
+    }
+
+    /// Counts a lease for each interval that follows a disturbance in its lifetime.
+    pub(super) fn count_lease(&mut self, lifetime: RangeInclusive<Nanos>) {
+        let first = self.intervals.partition_point(|(from, _)| from < lifetime.start());
+        let ended = self.intervals.partition_point(|(_, until)| until <= lifetime.end());
+        for leases in self.leases_before.iter_mut().take(ended + 1).skip(first) {
+            *leases += 1;
+        }
+    }
+}
+
 impl Review<'_> {
+    /// When a lease may have existed. If nothing shows its end, it may have been renewed by a new leader, and then have waited in the queue.
+    pub(super) fn lifetime(&self, lease: &Lease, ttl: i64) -> RangeInclusive<Nanos> {
+        let renewals = || lease.uses.iter().filter(|used| used.may_renew());
+        let granted = renewals().map(|used| used.sent).min().unwrap_or(0);
+        let renewed = renewals().map(|used| used.done).max().unwrap_or(0);
+        let expired = renewed.saturating_add(ttl_nanos(ttl).saturating_mul(2)).saturating_add(QUEUE_SPAN);
+        let revoked = lease.uses.iter().filter(|used| used.result == UseResult::Revoked).map(|used| used.done);
+        let deleted = self.book.deleted_with(lease).map(|(_, at)| at);
+        granted..=revoked.chain(deleted).min().unwrap_or(expired)
+    }
+
     pub(super) fn abandoned(&self, id: i64, lease: &Lease, ttl: i64) -> Option<Abandoned> {
         // A keep-alive without a response may be applied at any later time.
         let renewed = |used: &Use| if used.result == UseResult::MaybeRenewed { Nanos::MAX } else { used.done };
@@ -84,7 +118,7 @@ impl Review<'_> {
     }
 
     /// `abandoned` is sorted by when the leases were due.
-    pub(super) fn late_ends(&mut self, mut abandoned: Sorter<Abandoned>) {
+    pub(super) fn late_ends(&mut self, mut abandoned: Sorter<Abandoned>, calm: &CalmIntervals) {
         // For each time at which a lease was due, how many were due earlier.
         let mut due_earlier = SpillMap::default();
         let (mut total, mut was_any_found_expired) = (0_u64, false);
@@ -96,11 +130,11 @@ impl Review<'_> {
             was_any_found_expired |= lease.was_found_expired;
         }
         let mut due_by = |at: Nanos| due_earlier.first_after(sort_key(at)).map_or(total, |(_, count)| count);
-        let calm = self.conditions.calm_intervals();
         let mut is_overdue = false;
-        for (index, (_, lease)) in (0..).zip(abandoned.sorted()).filter(|(_, (_, lease))| lease.alive_at > lease.due) {
-            let later = &calm[calm.partition_point(|(_, until)| *until <= lease.due)..];
-            for &(calm_from, calm_until) in later.iter().take_while(|(from, _)| *from < lease.alive_at) {
+        for (index, (_, lease)) in (0_u64..).zip(abandoned.sorted()).filter(|(_, (_, lease))| lease.alive_at > lease.due) {
+            let over = calm.intervals.partition_point(|(_, until)| *until <= lease.due);
+            let later = calm.intervals[over..].iter().zip(&calm.leases_before[over..]);
+            for (&(calm_from, calm_until), &taken_over) in later.take_while(|((from, _), _)| *from < lease.alive_at) {
                 // The smallest TTL that etcd grants is above its election timeout.
                 let renewal = lease.after_checkpoint.unwrap_or(2 * lease.ttl);
                 let after_election = if calm_from > 0 { calm_from.saturating_add(renewal) } else { 0 };
@@ -111,9 +145,11 @@ impl Review<'_> {
                 if late <= PATIENCE {
                     continue;
                 }
-                // A new leader makes all leases due at about the same time.
-                let queued = if after_election > lease.due { due_by(due) } else { index };
-                let before = queued.saturating_sub(lease.due.checked_sub(QUEUE_SPAN).map_or(0, &mut due_by));
+                let gone = lease.due.checked_sub(QUEUE_SPAN).map_or(0, &mut due_by);
+                // A new leader makes all its leases due at about the same time, whenever they were granted, and then spreads them out
+                // (`Promote` in etcd's `lease/lessor.go`).
+                let before =
+                    if after_election > lease.due { due_by(due).saturating_sub(gone).max(taken_over) } else { index.saturating_sub(gone) };
                 if late > PATIENCE + before * PER_LEASE_MIN.max(slowest / CONCURRENT_REVOCATIONS) {
                     self.add(&LATE_EXPIRY, until, lease.describe(due, until));
                     break;

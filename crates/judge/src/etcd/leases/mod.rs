@@ -18,6 +18,7 @@ use rustc_hash::FxHashSet;
 
 use self::book::{Book, Entries, Use, UseResult};
 use self::conditions::Conditions;
+use self::late::CalmIntervals;
 use self::lateness::Delays;
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -247,6 +248,7 @@ impl Leases {
             anomalies: Anomalies::default(),
         };
         let mut abandoned = Sorter::default();
+        let mut calm = CalmIntervals::new(self.conditions.calm_intervals());
         let mut only_listed: FxHashSet<i64> = self.book.lists.iter().flat_map(|list| &list.ids).copied().collect();
         for (id, lease) in entries.leases() {
             let lease = &lease;
@@ -255,6 +257,7 @@ impl Leases {
             review.grants(id, lease, self.book.ttl_min.unwrap_or(0));
             let Some((grant, ttl)) = lease.grant() else { continue };
             review.early_ends(id, lease, grant);
+            calm.count_lease(review.lifetime(lease, ttl));
             if lease.may_be_granted_again() {
                 continue;
             }
@@ -269,7 +272,7 @@ impl Leases {
             }
         }
         review.phantoms_in_lists(&only_listed);
-        review.late_ends(abandoned);
+        review.late_ends(abandoned, &calm);
         review
     }
 }

@@ -360,6 +360,32 @@ fn after_a_checkpoint_a_new_leader_gives_a_lease_only_its_remaining_time() {
 }
 
 #[test]
+fn after_an_election_the_queue_has_every_lease_that_was_alive() {
+    let found = |others: usize| {
+        let mut etcd = Etcd::default();
+        for _ in 0..others {
+            etcd.call(1, Request::LeaseGrant { id: 0, ttl: 400 });
+        }
+        // The last lease is granted at 50 s, and so is due long after the others, until the election at 360 s makes all due at 462 s.
+        keep_writing(&mut etcd, 50 - others as u64 / 500);
+        let ResponseBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 400 }).body else { panic!("no lease") };
+        etcd.call(1, Request::Put(Put { key: "a".into(), lease, ..Put::default() }));
+        keep_writing(&mut etcd, 420);
+        etcd.expire(lease);
+        let mut record = etcd.finish();
+        for event in &mut record.events {
+            if let Event::Return(Return { done, outcome: CallOutcome::Ok(response), .. }) = event {
+                response.raft_term += u64::from(*done > 360 * SECOND);
+            }
+        }
+        record.info.testbed.lease_checkpoints = Some(LeaseCheckpoints { election_timeout_nanos: SECOND });
+        anomalies_of(&record, "leases")
+    };
+    assert_eq!(found(0), ["late_expiry"]);
+    assert_eq!(found(4_000), [""; 0]);
+}
+
+#[test]
 fn a_lease_is_not_overdue_once_a_new_leader_has_restarted_its_ttl() {
     let is_overdue = |new_terms| {
         let (mut etcd, _) = leased();
