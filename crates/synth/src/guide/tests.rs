@@ -82,6 +82,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 78] = [
     ("logs", "commit_index_behind"),
     ("logs", "recreated_key_compacted"),
     ("recovery", "not_recovered"),
+    ("recovery", "stuck_member"),
     ("replicas", "different_members"),
     ("replicas", "different_auth"),
     ("replicas", "different_alarms"),

@@ -4,39 +4,41 @@
 //! returns catches up. A learner has no vote until it is promoted. etcd does not promise how fast: a cluster that needs longer than [`RECOVERY_MAX`] is reported as
 //! `not_recovered`, which is unknown and not a violation. An unexpected exit of a process is a violation, unless it was killed
 //! from outside (out of memory, an operator) or its log shows that the machine failed (a full disk): then it is not evidence.
-//! A member that was started again and stays silent for that long, while the others have a leader and respond promptly, is a violation too.
+//! A member that stays silent or applies nothing for that long, while the others have a leader and respond promptly, is a violation too.
 //! Before the first phase there is no cluster yet: a member that does not start then was started wrongly.
 //! A disaster recovery may lose writes, but only within the limit that `loss_limit` checks.
 
 mod loss_limit;
+mod stuck;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
 use self::loss_limit::{LossLimit, STALE_SNAPSHOT, SURVIVOR_LOST_WRITES};
+use self::stuck::{How, Stuck, StuckMembers};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::etcd::availability::PROMPT;
 use crate::etcd::logs::{last_lines, machine_trouble};
 use crate::explain::Explain;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, Phase};
-use ticketcd_history::fault::{FaultEffect, HealthGap, NotRecovered};
+use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::names::CheckName;
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Recovery.as_str(),
-    promise: "Members exit only when they are stopped and can always start again, learners do not vote until they are promoted, a disaster recovery keeps what its source member had served, and the cluster makes progress after a fault is healed.",
+    promise: "Members exit only when they are stopped, can always start again and do not hang, learners do not vote until they are promoted, a disaster recovery keeps what its source member had served, and the cluster makes progress after a fault is healed.",
     source: "etcd's promise to survive the loss of a minority",
     kinds: &[
         &CRASHED,
         &NOT_RESTARTED,
+        &STUCK_MEMBER,
         &VOTE_WITHOUT_PROMOTION,
         &PROMOTED_UNSTARTED,
         &ADDED_BEYOND_QUORUM,
@@ -58,6 +60,12 @@ static NOT_RESTARTED: AnomalyKind = AnomalyKind::new(
     "A member was started again after a fault, and did not respond within 60 s, although the other members had a leader and responded within 1 s.",
 )
 .undetectable_if_shared("the processes of the members are not observed").showing(Symptom::NoRecovery);
+static STUCK_MEMBER: AnomalyKind = AnomalyKind::new(
+    "stuck_member",
+    "A running member did not respond, or applied nothing, for 60 s without a fault, although the other members had a leader and responded within 1 s.",
+)
+.undetectable_if_shared("the processes of the members are not observed")
+.showing(Symptom::NoRecovery);
 static VOTE_WITHOUT_PROMOTION: AnomalyKind =
     AnomalyKind::new("vote_without_promotion", "The cluster lists a learner as a voting member although nobody promoted it.").with_details(
         "etcd then refuses to promote the learner, so it never votes, and the cluster tolerates fewer failures than it appears to.",
@@ -79,12 +87,7 @@ pub const RECOVERY_MAX: Nanos = 60_000_000_000;
 pub struct Recovery {
     faults: BTreeMap<u32, AfterFault>,
     crashes: Vec<(MemberIndex, Nanos, ProcessExit)>,
-    /// When each member was started that has not responded since.
-    starting: BTreeMap<MemberIndex, Nanos>,
-    /// When a member last took long to respond.
-    last_slow_sample: Nanos,
-    /// Members that hung at their start: when they were started, and when they were given up.
-    hung: BTreeMap<MemberIndex, (Nanos, Nanos)>,
+    stuck: StuckMembers,
     /// New members that had a vote too early.
     voters: Vec<(&'static AnomalyKind, MemberIndex, Nanos)>,
     loss_limit: LossLimit,
@@ -122,7 +125,10 @@ impl Check for Recovery {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Event(event) => self.loss_limit.event(event),
+            Observation::Event(event) => {
+                self.loss_limit.event(event);
+                self.stuck.observe(event);
+            }
             Observation::Call(invoke, Some(returned)) => self.loss_limit.call(invoke, returned),
             _ => {}
         }
@@ -160,7 +166,7 @@ impl Check for Recovery {
         let mut violations = Anomalies::default();
         let mut loud = Anomalies::default();
         let mut reasons = Vec::new();
-        let machine_trouble = if self.crashes.is_empty() && self.hung.is_empty() { BTreeMap::new() } else { machine_trouble(end) };
+        let machine_trouble = if self.crashes.is_empty() && self.stuck.found.is_empty() { BTreeMap::new() } else { machine_trouble(end) };
         for (member, at, exit) in &self.crashes {
             // The members of a run share a machine, and on a full disk a failing member may not log the reason.
             let trouble = machine_trouble.get(member).or(machine_trouble.values().next());
@@ -174,11 +180,10 @@ impl Check for Recovery {
             }
         }
         // Elsewhere a member may wait for something that is not etcd, such as its volume.
-        for (&member, &(started, at)) in self.hung.iter().filter(|_| end.info.testbed.members_on_this_host && machine_trouble.is_empty()) {
-            let (name, when, waited) = (member.name(), seconds(started), seconds(at - started));
-            let what =
-                format!("{name} was started again at {when:.1} s and did not respond for {waited:.0} s, while the others had a leader.");
-            violations.add(&NOT_RESTARTED, at, with_last_lines(end, member, at, what));
+        let is_provable = end.info.testbed.members_on_this_host && machine_trouble.is_empty();
+        for (&member, stuck) in self.stuck.found.iter().filter(|_| is_provable) {
+            let (kind, what) = describe_stuck(member, stuck);
+            violations.add(kind, stuck.until, with_last_lines(end, member, stuck.until, what));
         }
         for &(kind, member, at) in &self.voters {
             let what = if *kind == PROMOTED_UNSTARTED {
@@ -237,6 +242,17 @@ fn unexpected_exit(member: MemberIndex, at: Nanos, exit: &ProcessExit) -> String
     format!("At {:.3} s the process of {} exited unexpectedly: {}.", seconds(at), member.name(), exit.in_words())
 }
 
+fn describe_stuck(member: MemberIndex, stuck: &Stuck) -> (&'static AnomalyKind, String) {
+    let (kind, what) = match stuck.how {
+        How::NeverResponded => (&NOT_RESTARTED, "was started again and did not respond".to_owned()),
+        How::StoppedResponding => (&STUCK_MEMBER, "was running and did not respond".to_owned()),
+        How::StoppedApplying(index) => (&STUCK_MEMBER, format!("lagged behind and stayed at applied index {index}")),
+    };
+    let since = seconds(stuck.since);
+    let waited = seconds(stuck.until - stuck.since);
+    (kind, format!("{} {what} for {waited:.0} s from {since:.1} s on, while the others had a leader.", member.name()))
+}
+
 fn with_last_lines(end: &End<'_>, member: MemberIndex, at: Nanos, what: String) -> Anomaly {
     let lines = last_lines(end, member, at).into_iter().map(|line| format!("Line {} of its log: {}", line.number, line.message));
     Anomaly::of_member(member, [what].into_iter().chain(lines).collect())
@@ -248,10 +264,7 @@ impl Recovery {
         let fault = self.faults.entry(event.fault).or_default();
         match &event.stage {
             FaultStage::Healed { .. } => fault.healed = Some(event.at),
-            FaultStage::NotRecovered { reason, .. } => {
-                fault.not_recovered = Some((event.at, reason.in_words()));
-                self.hung.extend(self.hung_at_start(reason, event.at).map(|(member, started)| (member, (started, event.at))));
-            }
+            FaultStage::NotRecovered { reason, .. } => fault.not_recovered = Some((event.at, reason.in_words())),
             FaultStage::Effect(FaultEffect::VoteWithoutPromotion { member }) => {
                 self.voters.push((&VOTE_WITHOUT_PROMOTION, *member, event.at))
             }
@@ -261,21 +274,8 @@ impl Recovery {
         }
     }
 
-    /// The member that alone kept the cluster from recovering, and when it was started, if it has never responded since.
-    fn hung_at_start(&self, reason: &NotRecovered, at: Nanos) -> Option<(MemberIndex, Nanos)> {
-        let NotRecovered::Unhealthy { missing, .. } = reason else { return None };
-        let [HealthGap::Silent(member)] = missing[..] else { return None };
-        let started = *self.starting.get(&member)?;
-        let is_overdue = |since: Nanos, limit: Nanos| at.saturating_sub(since) >= limit;
-        (is_overdue(started, RECOVERY_MAX) && is_overdue(self.last_slow_sample, RECOVERY_MAX / 2)).then_some((member, started))
-    }
-
     fn member(&mut self, event: &MemberEvent) {
         self.now = self.now.max(event.at);
-        match event.change {
-            MemberChange::Started { .. } => self.starting.insert(event.member, event.at),
-            MemberChange::Exited { .. } => self.starting.remove(&event.member),
-        };
         if let MemberChange::Exited { exit, expected: false } = &event.change
             && self.has_begun
         {
@@ -290,10 +290,6 @@ impl Recovery {
             self.samples_without_response += 1;
             return;
         };
-        self.starting.remove(&sample.member);
-        if sample.took > PROMPT {
-            self.last_slow_sample = sample.at;
-        }
         self.lowest_revision = Some(self.lowest_revision.map_or(status.revision, |lowest| lowest.min(status.revision)));
         self.highest_revision = self.highest_revision.max(status.revision);
     }

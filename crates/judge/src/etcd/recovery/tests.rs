@@ -3,7 +3,7 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, MemberStatus};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, MemberStatus, Phase, PhaseBegan};
 use ticketcd_history::fault::{FaultEffect, HealthGap, NotRecovered};
 use ticketcd_history::member::ProcessExit;
 
@@ -113,6 +113,39 @@ fn a_member_that_hangs_at_its_start_is_a_violation_unless_it_had_responded_or_ot
         let sample = MemberSample { member, at: 2 * RECOVERY_MAX - 1, status: Some(MemberStatus::default()), took };
         assert_eq!(verdict(&silent_after_start(|events| events.push(Event::Sample(sample)))), (Verdict::Unknown, vec!["not_recovered"]));
     }
+}
+
+/// For 70 s, the others make progress, and m2 reports what `applied_by_m2` makes of their applied index.
+fn beside_a_quorum(is_under_fault: bool, took: u64, applied_by_m2: fn(u64) -> Option<u64>) -> Finding {
+    let mut shop = Simulation::new(&Shape::default());
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
+    shop.sample();
+    if is_under_fault {
+        shop.inject("partition", M2);
+    }
+    let mut record = shop.cut();
+    let at = |second| second * RECOVERY_MAX / 60;
+    for second in 1..=70 {
+        for member in (0..3).map(MemberIndex) {
+            let applied = if member == M2 { applied_by_m2(100 + second) } else { Some(100 + second) };
+            let status = applied.map(|applied_index| MemberStatus { leader_id: 1, applied_index, ..MemberStatus::default() });
+            record.events.push(Event::Sample(MemberSample { member, at: at(second), status, took }));
+        }
+    }
+    record.events.push(Event::Phase(PhaseBegan { at: at(70), phase: Phase::Audit }));
+    record.info.testbed.members_on_this_host = true;
+    judge(&record)
+}
+
+#[test]
+fn a_member_that_stays_dead_beside_a_healthy_quorum_is_a_violation() {
+    let silent: fn(u64) -> Option<u64> = |_| None;
+    for dead in [silent, |_| Some(100)] {
+        assert_eq!(verdict(&beside_a_quorum(false, 1, dead)), (Verdict::Violation, vec!["stuck_member"]));
+        assert_eq!(beside_a_quorum(true, 1, dead).anomalies, [], "a fault explains it");
+        assert_eq!(beside_a_quorum(false, 2_000_000_000, dead).anomalies, [], "the machine is slow");
+    }
+    assert_eq!(beside_a_quorum(false, 1, |applied| Some(applied / 20)).anomalies, [], "it is slow, but alive");
 }
 
 #[test]
