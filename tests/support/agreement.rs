@@ -194,7 +194,7 @@ fn coverage(result: &RunResult) -> Rules {
 }
 
 /// The gravest harms, from the worst: the kinds of anomaly that show each, and the words that follow its count where it is claimed.
-const HARMS: [(&[&str], &[&str]); 6] = [
+const HARMS: [(&[&str], &[&str]); 7] = [
     (&["oversold"], &["tickets were sold, but only", "ticket types was oversold", "ticket types were oversold"]),
     (&["seat_sold_twice", "seat_confirmed_twice"], &["sold twice", "sold more than once"]),
     (
@@ -204,6 +204,7 @@ const HARMS: [(&[&str], &[&str]); 6] = [
     (&["duplicate_order"], &["carried out more than once"]),
     (&["refused_but_applied"], &["rejected but carried out"]),
     (&["divergent_order"], &["stored on some members"]),
+    (&["blocked_seat"], &["blocked by cancelled"]),
 ];
 
 /// The figures by which a check has counted a harm.

@@ -87,6 +87,12 @@ impl Audits {
         self.facts(stage).filter(|(_, facts)| progress(facts) == newest).fold(0, |set, (member, _)| set | member_bit(member))
     }
 
+    /// The members whose last usable audit is of this stage.
+    pub fn last_read_in(&self, stage: AuditStage) -> MemberSet {
+        let read_again = if stage == AuditStage::Healed { self.complete(AuditStage::Restarted) } else { 0 };
+        self.complete(stage) & !read_again
+    }
+
     /// The lowest revision at which any of these members has a usable audit, or 0 if none has one.
     pub fn revision_of(&self, stage: AuditStage, members: MemberSet) -> Revision {
         let theirs = self.facts(stage).filter(|(member, _)| members & member_bit(*member) != 0);

@@ -49,6 +49,10 @@ pub trait Check: Send {
     /// Processes one observation. See [`Observation`] for the order in which they arrive.
     fn observe(&mut self, observation: &Observation<'_>);
 
+    /// Asks a check with a [view](CheckInfo::view) to judge the members' final data too, because the log does not explain it. This is
+    /// called before the first observation, and only in a second pass over a run in which etcd broke a guarantee.
+    fn recount(&mut self) {}
+
     /// The first violation so far, in a sentence: polled during the load, to end a run at its first violation.
     fn alarm(&self) -> Option<String> {
         None

@@ -15,6 +15,7 @@ mod isolated_checks;
 pub mod key_space;
 pub(crate) mod reached;
 mod recorded_restore;
+mod recount;
 #[cfg(test)]
 pub(crate) mod reported;
 pub mod restores;

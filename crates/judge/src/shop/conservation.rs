@@ -13,8 +13,9 @@ use ticketcd_history::Nanos;
 use ticketcd_history::names::CheckName;
 use ticketcd_model::Keyspace;
 
+use super::final_data::Holdings;
 use super::stock::steps::{change_table, conflict_table, correction, counter_table};
-use super::stock::{Balance, Case, EventStock, Reservations, StockBook, StockCheck, StockRule, TicketStock};
+use super::stock::{Balance, Case, EventStock, Reservations, StockBook, StockCheck, StockRule, TicketStock, in_final_data};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
 use crate::core::evidence::Evidence;
@@ -61,6 +62,19 @@ impl StockRule for Balanced {
 
     fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)> {
         case.changed_tickets().filter_map(|ticket| judge_ticket(case, ticket)).chain(judge_event(case)).collect()
+    }
+
+    fn recount(book: &mut StockBook, keys: &Keyspace, members: &[Holdings]) -> Vec<(&'static AnomalyKind, Anomaly)> {
+        let mut found = Vec::new();
+        for event in book.events.iter().filter(|event| event.settled) {
+            for ticket in &event.tickets {
+                let imbalances = members.iter().rev().filter_map(|holdings| judge_final_data(keys, event, ticket, holdings));
+                // Missing tickets may be reserved until the end, but nothing explains a surplus.
+                let unexplained = imbalances.filter(|(kind, _)| book.reservations.is_none() || **kind == SURPLUS_TICKETS);
+                found.extend(unexplained.max_by_key(|(_, anomaly)| anomaly.severity));
+            }
+        }
+        found
     }
 
     fn counts(book: &StockBook) -> Vec<(&'static str, u64)> {
@@ -150,6 +164,27 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
         anomaly.explanation.push(format!("{changed} counted that {were} not counted before."));
         Some((&SURPLUS_TICKETS, anomaly))
     }
+}
+
+/// Reports a ticket whose balance on a member is wrong in the end, unless the log has shown that already.
+fn judge_final_data(
+    keys: &Keyspace,
+    event: &EventStock,
+    ticket: &TicketStock,
+    holdings: &Holdings,
+) -> Option<(&'static AnomalyKind, Anomaly)> {
+    let total = ticket.total?;
+    let held = holdings.of_type(&event.id, &ticket.kind);
+    let unsold = held.and_then(|held| Some(held.record.as_ref()?.current_quantity.saturating_add(held.beside_record()))).unwrap_or(0);
+    let sold = ticket.sold_with(held.map_or(0, |held| held.sold));
+    let accounted = unsold.saturating_add(sold);
+    if accounted == total || accounted.saturating_sub(total) == ticket.balance.now {
+        return None;
+    }
+    let kind = ticket.kind.to_text();
+    let what = format!("has {unsold} unsold and {sold} sold {kind} tickets of {}: {accounted} instead of {total}", event.name_in_words());
+    let anomaly = in_final_data(holdings, keys.ticket(event.id.to_text(), kind), accounted.abs_diff(total), &what);
+    Some((if accounted < total { &VANISHED_TICKETS } else { &SURPLUS_TICKETS }, anomaly))
 }
 
 /// Describes how many tickets are unsold, and where they are.

@@ -4,6 +4,7 @@ pub mod answers;
 pub mod changes;
 pub mod consequences;
 pub mod conservation;
+mod final_data;
 pub mod holds;
 pub mod indexes;
 pub mod ledger;
@@ -11,6 +12,8 @@ pub mod locks;
 #[cfg(test)]
 mod other_shops_tests;
 pub mod oversell;
+#[cfg(test)]
+mod recount_tests;
 pub mod refusal;
 mod replay;
 pub mod retelling;
@@ -39,7 +42,7 @@ const SHOP_CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("all keys of the shop are under the prefix"),
 };
 
-const NO_SINGLE_LOG: &str = "The members disagree about the content of a revision, so there is no single log to replay.";
+const NO_SINGLE_LOG: &str = "The members do not agree on one history, so there is no single log to replay.";
 
 /// Whether a run had any purchase attempts. Searches alone do not test a promise about sales, but only a complete record shows
 /// that there was nothing else.

@@ -6,9 +6,11 @@
 
 use itertools::Itertools;
 use ticketcd_history::names::CheckName;
+use ticketcd_model::Keyspace;
 
+use super::final_data::Holdings;
 use super::stock::steps::change_table;
-use super::stock::{Case, Conflict, StockBook, StockCheck, StockRule, TicketStock};
+use super::stock::{Case, Conflict, StockBook, StockCheck, StockRule, TicketStock, in_final_data};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
 use crate::core::evidence::Evidence;
@@ -58,6 +60,11 @@ pub static TYPES_OVERSOLD: Evidence = Evidence::new(&CHECK, "types_oversold");
 pub static TICKETS_OF_OVERSOLD_TYPES: Evidence = Evidence::new(&CHECK, "tickets_of_oversold_types");
 pub static TICKETS_OVERSOLD: Evidence = Evidence::new(&CHECK, "tickets_oversold");
 
+/// The members whose final data the sales were counted from, if the log does not explain that data.
+pub static MEMBERS_RECOUNTED: Evidence = Evidence::new(&CHECK, "members_recounted");
+/// By how many tickets their sales differ.
+pub static SALES_SPREAD: Evidence = Evidence::new(&CHECK, "sales_spread");
+
 /// The check of one run. Totals are read from the tickets as they are created.
 pub type Oversell = StockCheck<NotOversold>;
 
@@ -72,10 +79,29 @@ impl StockRule for NotOversold {
         case.changed_tickets().flat_map(|ticket| judge_ticket(case, ticket)).collect()
     }
 
+    fn recount(book: &mut StockBook, keys: &Keyspace, members: &[Holdings]) -> Vec<(&'static AnomalyKind, Anomaly)> {
+        book.restate_sales(members);
+        let mut found = book.restate_seats(keys, members).into_iter().map(|anomaly| (&SEAT_SOLD_TWICE, anomaly)).collect_vec();
+        let Some(fullest) = Holdings::fullest(members) else { return found };
+        for event in &book.events {
+            for ticket in &event.tickets {
+                let sold = ticket.sold();
+                let Some(total) = ticket.total.filter(|total| sold > *total) else { continue };
+                let kind = ticket.kind.to_text();
+                let what = format!("has orders for {sold} {kind} tickets of {}, but only {total} exist", event.name_in_words());
+                found.push((&OVERSOLD, in_final_data(fullest, keys.ticket(event.id.to_text(), kind), sold.abs_diff(total), &what)));
+            }
+        }
+        found
+    }
+
     fn counts(book: &StockBook) -> Vec<(&'static str, u64)> {
         let sales = count_sales(book);
         let tickets = book.events.iter().flat_map(|event| &event.tickets).filter_map(|ticket| Some((ticket.total?, ticket.sold())));
         let mut counts = [vec![("tickets", sales.types), ("tickets_sold", sales.sold)], count_oversold(tickets)].concat();
+        if let Some(recount) = &book.recount {
+            counts.extend([(MEMBERS_RECOUNTED.name, recount.members), (SALES_SPREAD.name, recount.spread)]);
+        }
         if let Some(seats) = &book.seats {
             counts.extend([(SEAT_SALES.name, seats.sales), (SEATS_SOLD_TWICE.name, seats.sold_twice())]);
             let sold_out_correctly = sales.sold == sales.stock && seats.sold_twice() == 0;

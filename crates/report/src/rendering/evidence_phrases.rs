@@ -55,6 +55,7 @@ static PHRASES: &[(CheckName, &str, &str)] = &[
     (CheckName::Ledger, "unknown_absent", "of them not applied"),
     (CheckName::Ledger, "unknown_applied", "of them applied"),
     (CheckName::Ledger, "unknown_resolved", "of them resolved by order id"),
+    (CheckName::Oversell, "sales_spread", "tickets by which the members' sales differ"),
     (CheckName::Oversell, "seat_sales", "sales of a seat"),
     (CheckName::Oversell, "tickets", "ticket types"),
     (CheckName::Oversell, "transactions_for_last_five_seats", "transactions for the last five seats"),

@@ -27,7 +27,7 @@ use crate::measuring::windows::FaultResult;
 use crate::numbers::{
     count, counted, counted_were, list, milliseconds, money, nonzero_counts, percent, precise_percent, rate, seconds, tenths,
 };
-use crate::rendering::conclusion::{Oversold, behind_tickets_sold, has_unreadable_values, oversold};
+use crate::rendering::conclusion::{Oversold, behind_tickets_sold, has_revenue_per_member, oversold, seats_sold_twice, tickets_sold};
 use crate::rendering::fault_table::{faults_in_a_line, is_timed_by_sales};
 use crate::rendering::placement;
 use crate::table::Table;
@@ -184,14 +184,15 @@ fn stopped_before_load(checks: &[Finding]) -> String {
 
 fn tickets(result: &RunResult) -> Option<String> {
     let tickets = result.tickets.as_ref()?;
-    if has_unreadable_values(result) {
-        return Some("not counted, because some values cannot be read".to_owned());
-    }
-    let sold_twice = SEATS_SOLD_TWICE.count_in(&result.checks).filter(|_| result.verdict == RunVerdict::Violation).unwrap_or(0);
+    let number = match tickets_sold(result, tickets.sold) {
+        Ok(number) => number,
+        Err(why_not) => return Some(why_not.to_owned()),
+    };
+    let is_sold_twice = SEATS_SOLD_TWICE.count_in(&result.checks) > Some(0);
     let sold = match oversold(result) {
         // Some seats may have stayed free, so the stock does not show how many of the sales were real.
-        _ if sold_twice > 0 => {
-            format!("{} sold from a stock of {}, {} more than once", count(tickets.sold), count(tickets.stock), counted(sold_twice, "seat"))
+        _ if is_sold_twice && let Some(seats) = seats_sold_twice(result) => {
+            format!("{number} sold from a stock of {}, {seats} more than once", count(tickets.stock))
         }
         // "813 of 1,180 sold" would look healthy.
         Some(Oversold { excess, .. }) => {
@@ -202,7 +203,7 @@ fn tickets(result: &RunResult) -> Option<String> {
             let harm = behind_tickets_sold(result).map(|harm| format!(" on record, but {harm}")).unwrap_or_default();
             let is_unexplained = harm.is_empty() && tickets.sold > tickets.stock && result.verdict != RunVerdict::Violation;
             let doubt = if is_unexplained { " on record, but the checks could not prove an oversell" } else { "" };
-            format!("{} of {} sold{harm}{doubt}", count(tickets.sold), count(tickets.stock))
+            format!("{number} of {} sold{harm}{doubt}", count(tickets.stock))
         }
     };
     let warm_up = if result.load.warm_up.sold > 0 { " (warm-up included)" } else { "" };
@@ -255,6 +256,9 @@ fn revenue(result: &RunResult) -> Vec<String> {
         }
         _ => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
     };
+    if !parts.is_empty() && has_revenue_per_member(result) {
+        parts.push("counted on the member that has sold most".to_owned());
+    }
     if has_unconfirmed {
         let source = if result.sources().has_order_ids { "writes that got no response" } else { "unconfirmed orders" };
         parts.push(format!("{} of it from {source}", money(unconfirmed)));

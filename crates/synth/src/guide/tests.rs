@@ -86,6 +86,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 78] = [
     ("replicas", "different_members"),
     ("replicas", "different_auth"),
     ("replicas", "different_alarms"),
+    ("ledger", "blocked_seat"),
 ];
 
 #[test]

@@ -6,6 +6,7 @@ use ticketcd_history::{Nanos, Revision};
 use super::batch::{Events, Fact, Implied};
 use super::replay::ReplayState;
 use crate::core::check::{View, Viewed};
+use crate::core::revision_log::LogSummary;
 
 /// A revision of the log, as the reader's view has interpreted it.
 pub(crate) struct ViewedRevision {
@@ -32,6 +33,10 @@ impl LogReader {
     /// Releases the revisions that were waiting for a gap to close.
     pub(crate) fn finish(&mut self) {
         self.replay.finish(&mut self.implied);
+    }
+
+    pub(crate) fn summary(&self) -> LogSummary {
+        self.replay.log.summary()
     }
 
     /// The revisions since the last call.

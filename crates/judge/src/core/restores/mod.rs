@@ -38,6 +38,7 @@ use crate::core::cause::Cause;
 use crate::core::check::Check;
 use crate::core::engine::{Judge, Judgement};
 pub use crate::core::recorded_restore::RecordedRestore;
+use crate::core::recount::judge_again;
 use crate::core::verdict::{AnomalyGroup, Finding, Verdict};
 
 /// The survivor that these steps of a recovery shut down without having to kill it.
@@ -92,12 +93,12 @@ impl<'run> RunJudge<'run> {
     /// Returns the verdict on the run in `directory`, whose files have these `flaws`.
     ///
     /// # Errors
-    /// When the history of a run with restores, or with a lost driver, cannot be read again.
+    /// When the history cannot be read again. That is needed after a restore, a lost driver, or a violation by etcd.
     pub fn finish(self, directory: &Path, flaws: Vec<RecordFlaw>) -> Result<Judgement, HistoryError> {
         self.finish_with(Some(directory), flaws, |observe| read_again(directory, observe))
     }
 
-    fn finish_with<E>(
+    pub(crate) fn finish_with<E>(
         self,
         directory: Option<&Path>,
         flaws: Vec<RecordFlaw>,
@@ -112,6 +113,16 @@ impl<'run> RunJudge<'run> {
             read(&mut |events| judge.observe_batch(&Arc::new(timeline.rewrite(events))))?;
         }
         let mut judgement = judge.finish_flawed(directory, flaws.clone());
+        let read_last_timeline = |observe: &mut dyn FnMut(&[Event])| {
+            if self.restores.is_empty() {
+                return read(observe);
+            }
+            let mut timeline = Timeline::after(&self.restores);
+            read(&mut |events| observe(&timeline.rewrite(events)))
+        };
+        if let Some(judge) = judge_again(self.info, (self.make_checks)(self.info), &judgement, read_last_timeline)? {
+            judgement = judge.finish_flawed(directory, flaws.clone());
+        }
         if judgement.findings.iter().flat_map(|finding| &finding.anomalies).any(is_excused_by_lost_driver) {
             // No request is missing before the loss, so that part is judged by itself, like a truncated record.
             let mut judge = Judge::in_parallel(self.info, (self.make_checks)(self.info));

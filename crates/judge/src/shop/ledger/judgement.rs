@@ -1,10 +1,12 @@
 //! Judges each order at the end of the record.
 
+use std::collections::BTreeMap;
+
 use itertools::Itertools;
 
 use super::order::{Acknowledgement, Order, ReplicaSet};
 use super::{
-    ACKNOWLEDGED, ALTERED_ORDER, CANCELLATIONS_LOST, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER,
+    ACKNOWLEDGED, ALTERED_ORDER, CANCELLATIONS_AMONG, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER,
     REFUSED_BUT_APPLIED, STORED_ORDERS, UNACKNOWLEDGED_LOST, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED, steps,
 };
 use crate::core::anomalies::{evidence, one_reason};
@@ -13,7 +15,7 @@ use crate::core::anomaly_table::AnomalyTable;
 use crate::core::audits::{MemberSet, member_bit, member_names, members_in, stage_name};
 use crate::core::check::End;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::shop::anomaly;
+use crate::shop::{NO_SINGLE_LOG, anomaly};
 use ticketcd_history::annotation::NO_REVISION;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::{OrderId, OrderKey, Revision, seconds};
@@ -40,7 +42,6 @@ struct Counts {
     unrecorded: u64,
     of_program: u64,
     unacknowledged_lost: u64,
-    cancellations_lost: u64,
 }
 
 struct Violation {
@@ -52,27 +53,37 @@ struct Violation {
 
 pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
     ledger.update_all_orders();
+    if let Some(final_data) = ledger.final_data.take() {
+        ledger.judge_final_seats(&final_data.finish());
+    }
     let witnesses: Vec<Witnesses> = ReplicaSet::STAGES.into_iter().filter_map(|stage| ledger.witnesses(stage, end)).collect();
     let mut counts = Counts::default();
+    let mut cancellations = BTreeMap::new();
     // Not sorted: the anomalies are sorted by time where they are collected.
     let orders = std::mem::take(&mut ledger.orders);
     for (key, order) in orders.iter() {
         ledger.count(&mut counts, key, order, &witnesses, end);
         let of_outcome = ledger.violation_of_outcome(key, order, end);
-        let lost_in_log = of_outcome.as_ref().is_some_and(|violation| *violation.kind == LOST_ORDER);
+        let kind_of_outcome = of_outcome.as_ref().map(|violation| violation.kind);
+        let lost_in_log = kind_of_outcome == Some(&LOST_ORDER);
         let was_removed = ledger.locations.contains_key(&(key, &LOST_ORDER));
         let dropped_in_log =
             order.log_revision != 0 && order.copies == 0 && (was_removed || order.is_withdrawn || !ledger.log_has_diverged);
         ledger.report_violation(key, order, of_outcome);
-        // A loss is reported once: from the log if possible, else from the first audit that lacks it.
+        // A loss is reported once: from the log if possible, else from the audits.
         let is_expected = order.acknowledgement != Acknowledgement::Unplaced || ledger.ids.are_of_program;
         let needs_audit = is_expected && !lost_in_log && !dropped_in_log;
-        let in_audit = if needs_audit { witnesses.iter().find_map(|witnesses| violation_at(order, witnesses)) } else { None };
-        let lost_in_audit = in_audit.as_ref().is_some_and(|violation| *violation.kind == LOST_ORDER);
+        let in_audit = if needs_audit { violation_in_the_end(order, &witnesses) } else { None };
+        let kind_in_audit = in_audit.as_ref().map(|violation| violation.kind);
         ledger.report_violation(key, order, in_audit);
-        if lost_in_log || lost_in_audit || was_removed {
-            counts.unacknowledged_lost += u64::from(order.acknowledgement != Acknowledgement::Sold);
-            counts.cancellations_lost += u64::from(ledger.cancellations.contains_key(&key));
+        let is_hit_by = |kind: &'static AnomalyKind| {
+            [kind_of_outcome, kind_in_audit].contains(&Some(kind)) || ledger.locations.contains_key(&(key, kind))
+        };
+        counts.unacknowledged_lost += u64::from(order.acknowledgement != Acknowledgement::Sold && is_hit_by(&LOST_ORDER));
+        if ledger.cancellations.contains_key(&key) {
+            for (_, counted) in CANCELLATIONS_AMONG.iter().filter(|(kind, _)| is_hit_by(kind)) {
+                *cancellations.entry(counted.name.to_owned()).or_default() += 1;
+            }
         }
     }
     ledger.describe_locations();
@@ -100,9 +111,7 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
     if counts.unacknowledged_lost > 0 {
         evidence.insert(UNACKNOWLEDGED_LOST.name.to_owned(), counts.unacknowledged_lost);
     }
-    if counts.cancellations_lost > 0 {
-        evidence.insert(CANCELLATIONS_LOST.name.to_owned(), counts.cancellations_lost);
-    }
+    evidence.append(&mut cancellations);
     ledger.anomalies.into_finding(&CHECK, evidence, one_reason(&reasons))
 }
 
@@ -189,7 +198,7 @@ impl Ledger {
                 Some(Violation { kind: &LOST_ORDER, revision: NO_REVISION, explanation, members: 0 })
             }
             // The log may have taken this revision from a member with another history.
-            Acknowledgement::Sold if members != 0 && end.log.diverged_from.is_some_and(|from| from <= acknowledged) => None,
+            Acknowledgement::Sold if members != 0 && end.log.diverged_from.is_some_and(|from| from <= acknowledged || written == 0) => None,
             Acknowledgement::Sold if written != acknowledged && acknowledged <= self.judged_until(end) => {
                 if written == 0 {
                     let explanation = format!("{}, but that revision did not write it", order.in_words());
@@ -265,7 +274,9 @@ impl Ledger {
         let Counts { acknowledged_beyond_log: beyond_log, acknowledged_beyond_audit: beyond_audit, unrecorded, .. } = *counts;
         let has_gap = self.log_has_hole || end.log.missing > 0;
         let last = self.judged_until(end);
-        if has_gap {
+        if has_gap && end.log.missing == 0 && end.log.diverged_from.is_some() {
+            reasons.push(NO_SINGLE_LOG.to_owned());
+        } else if has_gap {
             reasons.push(format!("The log of revisions has a gap after revision {}.", self.log_until));
         }
         if self.log_is_unreadable {
@@ -326,25 +337,32 @@ fn table_of_steps(buyer: &str, order: &Order, violation: &Violation, members: &[
     Some(steps::missing(buyer, order, &finding))
 }
 
-/// The violation of a placed order in an audit, if any.
-fn violation_at(order: &Order, &Witnesses { stage, present, until, ref behind }: &Witnesses) -> Option<Violation> {
+/// The violation of a placed order in the members' final data, if any. A later audit of a member replaces an earlier one.
+fn violation_in_the_end(order: &Order, audits: &[Witnesses]) -> Option<Violation> {
     let revision = order.acknowledged_revision.max(order.log_revision);
-    // Members that have diverged rarely end at the same revision. One that is behind must still have what it had reached.
-    let reached = behind.iter().filter(|(_, reached)| revision != NO_REVISION && revision <= *reached);
-    let members = reached.fold(present, |members, (member, _)| members | member);
-    let having = order.replicas.members_at(stage) & members;
-    let lacking = members & !having;
-    let when = stage_name(stage);
+    let mut having = 0;
+    let mut lacking = 0;
+    for audit in audits {
+        // Members that have diverged rarely end at the same revision. One that is behind must still have what it had reached.
+        let reached = audit.behind.iter().filter(|(_, reached)| revision != NO_REVISION && revision <= *reached);
+        let members = reached.fold(audit.present, |members, (member, _)| members | member);
+        let holders = order.replicas.members_at(audit.stage) & members;
+        let is_due = if revision == NO_REVISION { audit.until == Revision::MAX } else { revision <= audit.until };
+        // Otherwise these members may simply not have the order yet.
+        if holders != 0 || is_due {
+            having = (having & !members) | holders;
+            lacking = (lacking | members) & !having;
+        }
+    }
+    let lack = || member_names(lacking).join(", ");
     if having != 0 && lacking != 0 {
         let have = member_names(having).join(", ");
-        let lack = member_names(lacking).join(", ");
-        let explanation = format!("{}; {when} it is present on {have} and absent on {lack}", order.in_words());
+        let explanation = format!("{}; in the end it is present on {have} and absent on {}", order.in_words(), lack());
         return Some(Violation { kind: &DIVERGENT_ORDER, revision, explanation, members: lacking });
     }
     let happened = order.acknowledgement == Acknowledgement::Sold || order.log_revision != 0;
-    let is_due = if revision == NO_REVISION { until == Revision::MAX } else { revision <= until };
-    if happened && having == 0 && is_due {
-        let explanation = format!("{}; {when} it is absent on {}", order.in_words(), member_names(lacking).join(", "));
+    if happened && having == 0 && lacking != 0 {
+        let explanation = format!("{}; in the end it is absent on {}", order.in_words(), lack());
         return Some(Violation { kind: &LOST_ORDER, revision, explanation, members: lacking });
     }
     None

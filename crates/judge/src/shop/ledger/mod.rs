@@ -16,11 +16,13 @@
 //!
 //! What is not judged: acknowledged orders beyond the last delivered revision of a truncated record; the log after a gap;
 //! members that were not read completely; orders later than what a member had when it was read. Once members have diverged, the log is a
-//! mixture of their histories, so an order that a member has at the end is judged by the audit alone.
+//! mixture of their histories, so the orders from then on are judged by the audits alone. Whether a member has an order in the end is decided
+//! by its last audit.
 
 mod audit;
 #[cfg(test)]
 mod cancel_tests;
+mod final_seats;
 mod ids;
 mod judgement;
 mod order;
@@ -38,6 +40,7 @@ use self::ids::OrderIds;
 use self::order::{Acknowledgement, Names, ReplicaSet, content, content_of};
 use self::orders::Orders;
 use self::seats::SeatRecords;
+use super::final_data::FinalData;
 use super::{Demand, anomaly};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
@@ -75,6 +78,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &CANCELLED_UNBOUGHT,
         &UNREADABLE_VALUE,
         &WRONG_SEATS,
+        &BLOCKED_SEAT,
     ],
     if_shared: SharedScope::Full("all keys of the shop are under the prefix, and every member is read at the same revision"),
     ..super::SHOP_CHECK
@@ -85,9 +89,17 @@ pub static STORED_ORDERS: Evidence = Evidence::new(&CHECK, "stored_orders");
 pub static UNKNOWN: Evidence = Evidence::new(&CHECK, "unknown");
 pub static UNKNOWN_APPLIED: Evidence = Evidence::new(&CHECK, "unknown_applied");
 pub static UNKNOWN_ABSENT: Evidence = Evidence::new(&CHECK, "unknown_absent");
-/// Of the lost orders, those that were written but never confirmed to their buyers, and those that were cancellations.
+/// Of the lost orders, those that were written but never confirmed to their buyers.
 pub static UNACKNOWLEDGED_LOST: Evidence = Evidence::new(&CHECK, "unacknowledged_orders_lost");
 pub static CANCELLATIONS_LOST: Evidence = Evidence::new(&CHECK, "cancellations_lost");
+
+/// For each kind of anomaly that can hit a cancellation like any other order, the evidence that counts those cancellations.
+pub static CANCELLATIONS_AMONG: [(&AnomalyKind, &Evidence); 4] = [
+    (&LOST_ORDER, &CANCELLATIONS_LOST),
+    (&DUPLICATE_ORDER, &Evidence::new(&CHECK, "cancellations_duplicated")),
+    (&REFUSED_BUT_APPLIED, &Evidence::new(&CHECK, "cancellations_rejected_but_applied")),
+    (&DIVERGENT_ORDER, &Evidence::new(&CHECK, "cancellations_on_some_members")),
+];
 
 pub static LOST_ORDER: AnomalyKind = AnomalyKind::new("lost_order", "An acknowledged order or cancellation is missing from the data.")
     .with_details("Append to the user's purchases as they were read, and compare that key's mod_revision in the transaction.")
@@ -121,6 +133,10 @@ pub static UNREADABLE_VALUE: AnomalyKind = AnomalyKind::new("unreadable_value", 
 pub static WRONG_SEATS: AnomalyKind =
     AnomalyKind::new("wrong_seats", "An order's purchase record, its seat keys and its receipt do not name the same seats.")
         .with_details("Write the seats' keys in the transaction that records the purchase, and confirm the seats that the record lists.");
+pub static BLOCKED_SEAT: AnomalyKind =
+    AnomalyKind::new("blocked_seat", "A seat is taken in a member's final data although no order holds it, so nobody can buy it.")
+        .with_details("This is looked for only if etcd broke a guarantee, and the log does not explain that data.")
+        .proved_by_data();
 
 const BASKETS_MAX: usize = 4096;
 
@@ -146,6 +162,8 @@ pub struct Ledger {
     users: Names,
     events: Names,
     audits: Audits,
+    /// Only for the recount of a sale by seat.
+    final_data: Option<FinalData>,
     /// The purchases that an audit last read from each key.
     values_read: ValueCache,
     demand: Demand,
@@ -199,6 +217,9 @@ impl Check for Ledger {
             Observation::Event(event) => {
                 self.audits.observe(event);
                 self.demand.observe(event);
+                if let Some(final_data) = &mut self.final_data {
+                    final_data.observe(event);
+                }
                 match event {
                     Event::OrderPlaced(placed) => self.placed(placed.order, &placed.user, &placed.event, &placed.items, placed.sent),
                     Event::OrderClosed(closed) => self.closed(closed),
@@ -214,6 +235,13 @@ impl Check for Ledger {
                 self.barrier_held |= matches!(returned.outcome, CallOutcome::Ok(_));
             }
             _ => {}
+        }
+    }
+
+    fn recount(&mut self) {
+        // The audits are always compared with the orders. Only the seats are otherwise judged by the log alone.
+        if self.seats.is_some() && !self.ids.are_of_program {
+            self.final_data = Some(FinalData::new(self.keys.clone(), None));
         }
     }
 

@@ -4,6 +4,7 @@ use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
 use ticketcd_history::{Blob, OrderKey};
+use ticketcd_model::records::Purchase;
 
 use super::{Ledger, Occurrence, WRONG_SEATS};
 use crate::core::check::SequencedRevision;
@@ -11,7 +12,7 @@ use crate::shop::anomaly;
 use crate::shop::replay::{self, ShopChange};
 
 /// Ticket types and seat numbers, sorted.
-type Seats = Vec<(Blob, u32)>;
+pub(super) type Seats = Vec<(Blob, u32)>;
 
 /// A receipt can be recorded before or after its entry. Whichever comes first waits here for the other.
 #[derive(Default)]
@@ -20,12 +21,18 @@ pub(super) struct SeatRecords {
     receipts: FxHashMap<OrderKey, Seats>,
 }
 
+impl SeatRecords {
+    /// The receipt of an order whose entry the log has not shown.
+    pub(super) fn receipt(&self, order: OrderKey) -> Option<&Seats> {
+        self.receipts.get(&order)
+    }
+}
+
 impl Ledger {
     pub(super) fn compare_seats(&mut self, revision: &SequencedRevision<'_>, occurrence: &Occurrence<'_>) {
         let Some(records) = &mut self.seats else { return };
         let Occurrence { key, event: of_event, purchase, .. } = *occurrence;
-        let listed = purchase.tickets.iter().flat_map(|line| line.seats.iter().map(|seat| (Blob::from(line.kind.as_str()), *seat)));
-        let listed: Seats = listed.sorted_unstable().collect();
+        let listed = seats_of(purchase);
         // A cancellation deletes its seats' keys, so they have no owner.
         let expected = purchase.id.as_ref().filter(|_| purchase.cancels.is_none());
         let written = replay::changes(revision).iter().filter_map(|change| match change {
@@ -72,7 +79,12 @@ impl Ledger {
     }
 }
 
-fn in_words(seats: &Seats) -> String {
+pub(super) fn seats_of(purchase: &Purchase) -> Seats {
+    let listed = purchase.tickets.iter().flat_map(|line| line.seats.iter().map(|seat| (Blob::from(line.kind.as_str()), *seat)));
+    listed.sorted_unstable().collect()
+}
+
+pub(super) fn in_words(seats: &Seats) -> String {
     if seats.is_empty() {
         "no seat".to_owned()
     } else {

@@ -117,6 +117,8 @@ fn an_order_on_some_members_only_is_divergent() {
         shop.buy(3, "cid", "e1", &[("pink", 1)], fate);
         let mut record = shop.finish();
         edit_audit(&mut record, AuditStage::Healed, &[1], without("cid"));
+        assert_eq!(kinds(&judge(&record)), [], "every member has it in the end");
+        edit_audit(&mut record, AuditStage::Restarted, &[1], without("cid"));
         let finding = judge(&record);
         is_rejected_for(&finding, "divergent_order", "r1-3-1");
         assert_eq!(group(&finding, "divergent_order").first.members, ["m2"]);
@@ -125,13 +127,28 @@ fn an_order_on_some_members_only_is_divergent() {
 
 #[test]
 fn an_acknowledged_order_that_no_member_has_any_more_is_lost() {
-    for stage in [AuditStage::Healed, AuditStage::Restarted] {
+    for lacking_at_first in [&[][..], &[0, 1], &[0, 1, 2]] {
         let mut record = shop().finish();
-        edit_audit(&mut record, stage, &[0, 1, 2], without("bob"));
+        edit_audit(&mut record, AuditStage::Healed, lacking_at_first, without("bob"));
+        edit_audit(&mut record, AuditStage::Restarted, &[0, 1, 2], without("bob"));
         let finding = judge(&record);
         is_rejected_for(&finding, "lost_order", "r1-2-1");
         assert_eq!(kinds(&finding), [("lost_order", 1)]);
     }
+}
+
+#[test]
+fn a_member_that_does_not_come_back_counts_with_its_first_audit() {
+    let mut record = shop().finish();
+    edit_audit(&mut record, AuditStage::Healed, &[2], without("bob"));
+    for event in &mut record.events {
+        if let Event::AuditClosed(closed) = event
+            && (closed.stage, closed.member) == (AuditStage::Restarted, MemberIndex(2))
+        {
+            closed.outcome = Err(AuditFailure::NoResponse { detail: "it does not respond".to_owned() });
+        }
+    }
+    is_rejected_for(&judge(&record), "divergent_order", "r1-2-1");
 }
 
 #[test]

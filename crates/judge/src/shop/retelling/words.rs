@@ -101,8 +101,9 @@ impl Words {
             [purchase] => {
                 let listed = purchase.tickets.iter().flat_map(|line| &line.seats);
                 let left_out = listed.copied().filter(|seat| !events.iter().filter_map(written).contains(seat)).collect_vec();
+                let verb = if purchase.cancels.is_some() { "free" } else { "take" };
                 let torn =
-                    if left_out.is_empty() { String::new() } else { format!(", but the hall does not show it for {}", seats(&left_out)) };
+                    if left_out.is_empty() { String::new() } else { format!(", but that revision does not {verb} {}", seats(&left_out)) };
                 order(purchase) + &torn
             }
             [first, others @ ..] => format!("{}, in a batch with {}", order(first), counted(others.len() as u64, "other order")),

@@ -47,6 +47,23 @@ impl Book {
         }
     }
 
+    /// Forgets what the log has shown of the stock and the purchases. The receipts and the prices stay.
+    pub(super) fn clear(&mut self) {
+        self.left = 0;
+        self.sold = 0;
+        self.counters = 0;
+        self.records = 0;
+        self.other = 0;
+        self.at_list_prices = self.at_list_prices.map(|_| 0);
+        self.wrong_price = None;
+    }
+
+    /// Books a ticket that was known before [`Self::clear`].
+    pub(super) fn restore_ticket(&mut self, ticket: &Ticket) {
+        self.counters += earned(ticket);
+        self.left = self.left.saturating_add(ticket.current_quantity);
+    }
+
     pub(super) fn price(&self, kind: &[u8]) -> Option<Cents> {
         self.prices.iter().find(|(of, _)| of.as_bytes() == kind).map(|(_, price)| *price)
     }

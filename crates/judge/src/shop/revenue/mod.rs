@@ -8,11 +8,13 @@
 //!
 //! Source: query 2 of the original TickETCD (total revenue per event type) and double-entry book-keeping. Counters and records
 //! are compared at the last revision of the log, which writes both at once. Receipts are compared only if the record is
-//! complete: in a truncated record, the log may end before the last receipt.
+//! complete: in a truncated record, the log may end before the last receipt. If the log does not explain the members' final data, counters
+//! and records are taken from that data instead.
 //!
 //! Sums are `i128`: no amount of sales overflows them.
 
 mod book;
+mod recount;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +23,8 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use self::book::Book;
-use super::{Demand, anomaly};
+use super::final_data::{FinalData, Holdings};
+use super::{Demand, NO_SINGLE_LOG, anomaly};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
@@ -85,6 +88,10 @@ pub struct Revenue {
     now: Nanos,
     /// When the measurement window began.
     measured: Option<Nanos>,
+    /// The second from which the log is no evidence.
+    unproven_from: Option<u64>,
+    has_order_ids: bool,
+    final_data: Option<FinalData>,
 }
 
 /// What an order cost its buyer, and what its entries in the data are worth, in cents.
@@ -129,6 +136,9 @@ impl Check for Revenue {
     fn observe(&mut self, observation: &Observation<'_>) {
         if let Observation::Event(event) = observation {
             self.demand.observe(event);
+            if let Some(final_data) = &mut self.final_data {
+                final_data.observe(event);
+            }
         }
         match observation {
             Observation::Event(Event::OrderPlaced(placed)) => self.placed(placed.order, &placed.event, placed.sent),
@@ -140,12 +150,24 @@ impl Check for Revenue {
         }
     }
 
+    fn recount(&mut self) {
+        self.final_data = Some(FinalData::new(self.keys.clone(), self.has_order_ids.then(|| self.run_tag.clone())));
+    }
+
     fn applies(&self) -> bool {
         (self.demand.may_be() || self.has_purchases) && !(self.may_omit_prices && self.unpriced_lines > 0)
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
-        self.name_first_mismatches();
+        let members = self.final_data.take().map(FinalData::finish).unwrap_or_default();
+        match Holdings::fullest(&members) {
+            Some(holdings) => self.restate(holdings),
+            None if end.log.diverged_from.is_some() => {
+                let counts = evidence([(RECEIPTS.name, self.receipts)]);
+                return Anomalies::default().into_finding(&CHECK, counts, Some(NO_SINGLE_LOG.to_owned()));
+            }
+            None => self.name_first_mismatches(),
+        }
         let mut unknown_applied = 0;
         for account in self.accounts.values().filter(|account| account.is_uncertain && account.recorded != 0) {
             self.books.entry(account.event.clone()).and_modify(|book| book.unknown += account.recorded);
@@ -199,6 +221,7 @@ impl Revenue {
             keys: Keyspace::new(info.prefix.as_str()),
             may_omit_prices: info.sources().api.is_some(),
             reserves: info.reservation_nanos.is_some(),
+            has_order_ids: info.sources().has_order_ids,
             ..Self::default()
         }
     }
@@ -237,6 +260,9 @@ impl Revenue {
         self.last_revision = revision.revision;
         self.now = self.now.max(revision.at);
         let second = self.measured.map_or(0, |measured| revision.at.saturating_sub(measured) / SECOND);
+        if revision.after_hole {
+            self.unproven_from.get_or_insert(second);
+        }
         for change in replay::changes(revision) {
             match change {
                 // The type is kept if the event is deleted, because its sales still count.
@@ -347,7 +373,7 @@ impl Revenue {
 
     /// The reasons why the revenue could not be checked completely.
     fn reasons(&self, end: &End<'_>) -> Vec<String> {
-        let has_order_ids = end.info.sources().has_order_ids;
+        let has_order_ids = self.has_order_ids;
         let mut reasons = Vec::new();
         if self.revisions == 0 {
             reasons.push("No revision was delivered.");

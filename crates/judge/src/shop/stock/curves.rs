@@ -15,6 +15,7 @@ pub(in crate::shop) type TicketCurve = Curve<256>;
 
 #[derive(Default)]
 pub(in crate::shop) struct SaleCurves {
+    /// When the last revision that changed an event was seen.
     now: Nanos,
     shop: ShopCurve,
     /// By the position of the event in the book, and of the type in the event.
@@ -51,6 +52,20 @@ impl SaleCurves {
                     *peak = sale;
                 }
             }
+        }
+    }
+
+    pub(super) fn last_sale(&self) -> Option<Nanos> {
+        self.shop.points.last().map(|last| last.at)
+    }
+
+    /// Makes the shop's curve end at a recount. A stitched log still shows the pace of the sale, but no oversell.
+    pub(super) fn end_at(&mut self, sold: i64, stock: i64) {
+        if self.types.values().all(|of_type| of_type.oversell.is_none()) {
+            self.shop.points.iter_mut().for_each(|point| point.sold = point.sold.min(stock.max(sold)));
+        }
+        if let Some(last) = self.shop.points.last_mut() {
+            last.sold = sold;
         }
     }
 

@@ -8,6 +8,7 @@ pub(super) mod curves;
 mod expired_lock;
 #[cfg(test)]
 mod layout_tests;
+mod recount;
 mod reservations;
 mod seats;
 mod sightings;
@@ -24,10 +25,13 @@ use rustc_hash::FxHashMap;
 pub(super) use self::conflict::Conflict;
 use self::curves::SaleCurves;
 use self::expired_lock::{ExpiredLock, LockTrail};
+use self::recount::Recount;
+pub(super) use self::recount::in_final_data;
 pub(super) use self::reservations::Reservations;
 use self::seats::SeatBook;
 use self::sightings::Sightings;
 pub(super) use self::ticket::{Balance, TicketStock};
+use super::final_data::{FinalData, Holdings};
 use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add, gaps};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -55,6 +59,9 @@ pub trait StockRule: Send {
     fn final_anomalies(_book: &StockBook, _keys: &Keyspace) -> Vec<(&'static AnomalyKind, Nanos, Anomaly)> {
         Vec::new()
     }
+
+    /// What the members' final data shows, if the log does not explain it.
+    fn recount(book: &mut StockBook, keys: &Keyspace, members: &[Holdings]) -> Vec<(&'static AnomalyKind, Anomaly)>;
 
     /// The evidence that only this check has.
     fn counts(book: &StockBook) -> Vec<(&'static str, u64)>;
@@ -114,6 +121,7 @@ pub struct StockCheck<Rule> {
     keys: Keyspace,
     book: StockBook,
     locks: LockTrail,
+    final_data: Option<FinalData>,
     anomalies: Anomalies,
     rule: PhantomData<Rule>,
 }
@@ -133,6 +141,7 @@ impl<Rule: StockRule> StockCheck<Rule> {
             keys: Keyspace::new(info.prefix.as_str()),
             book,
             locks: LockTrail::default(),
+            final_data: None,
             anomalies: Anomalies::default(),
             rule: PhantomData,
         }
@@ -180,6 +189,9 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
             Observation::Event(event) => {
                 self.book.demand.observe(event);
                 self.book.sightings.observe(event);
+                if let Some(final_data) = &mut self.final_data {
+                    final_data.observe(event);
+                }
                 if let Some(seats) = &mut self.book.seats {
                     seats.observe(event);
                 }
@@ -222,6 +234,11 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
         }
     }
 
+    fn recount(&mut self) {
+        let run_tag = (!self.book.has_foreign_ids).then(|| self.book.run_tag.clone());
+        self.final_data = Some(FinalData::new(self.keys.clone(), run_tag));
+    }
+
     /// Whether the run tested the promises about stock: there was a purchase attempt, or the stock changed.
     fn applies(&self) -> bool {
         self.book.demand.may_be() || self.book.sales > 0 || self.book.holds > 0 || !self.anomalies.is_empty()
@@ -238,6 +255,14 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         if let Some(reservations) = &mut self.book.reservations {
             reservations.allow_for(end.faults);
+        }
+        if let Some(members) = self.final_data.take().map(FinalData::finish)
+            && (!members.is_empty() || end.log.diverged_from.is_some())
+        {
+            let at = members.first().map_or(0, |holdings| holdings.at);
+            for (kind, anomaly) in Rule::recount(&mut self.book, &self.keys, &members) {
+                self.anomalies.add(kind, at, anomaly);
+            }
         }
         let book = &self.book;
         if gaps(end, book.malformed).is_empty() && end.audited > 0 {
@@ -272,6 +297,8 @@ pub struct StockBook {
     pub(super) reservations: Option<Reservations>,
     /// `None` unless the run sells by seat and the check follows the owners.
     pub(super) seats: Option<SeatBook>,
+    /// `None` while the sales are those of the log.
+    pub(super) recount: Option<Recount>,
     sightings: Sightings,
     by_id: FxHashMap<Blob, usize>,
     /// The events that the last revision changed.
@@ -492,9 +519,9 @@ impl EventStock {
 fn lacking(book: &StockBook, end: &End<'_>) -> Option<String> {
     Some(match (book.revisions, book.sales) {
         (0, _) => "No revision was recorded.".to_owned(),
+        _ if end.log.diverged_from.is_some() => NO_SINGLE_LOG.to_owned(),
         (_, 0) if book.malformed == 0 => "No purchase was seen.".to_owned(),
         _ if end.info.layout == StockLayout::Sharded && book.shards == 0 => "No shard was seen.".to_owned(),
-        _ if end.log.diverged_from.is_some() => NO_SINGLE_LOG.to_owned(),
         _ if end.log.missing > 0 => {
             let revisions = if end.log.missing == 1 { "revision" } else { "revisions" };
             format!("The log lacks {} {revisions} and is complete only up to revision {}.", end.log.missing, end.log.unbroken_until)

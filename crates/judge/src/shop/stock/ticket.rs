@@ -36,6 +36,8 @@ pub(in crate::shop) struct TicketStock {
     pub(in crate::shop) held: i64,
     /// How many tickets are sold according to the purchase records.
     pub(in crate::shop) sold_on_record: i64,
+    /// The part of them that this run sold.
+    pub(in crate::shop) sold_by_run: i64,
     /// Tickets sold before the record began: neither left when the ticket was first seen, nor in a purchase.
     sold_before: Option<i64>,
     /// The revision that changed it last, and its effect.
@@ -137,7 +139,9 @@ impl TicketStock {
     pub(super) fn count_sold(&mut self, quantity: i64, is_own: bool) {
         self.sold_on_record = self.sold_on_record.saturating_add(quantity);
         self.sold_in_revision = self.sold_in_revision.saturating_add(quantity);
-        if !is_own {
+        if is_own {
+            self.sold_by_run = self.sold_by_run.saturating_add(quantity);
+        } else {
             self.others_in_revision = self.others_in_revision.saturating_add(quantity);
         }
     }
@@ -241,6 +245,11 @@ impl TicketStock {
     /// How many tickets are sold: those in the purchase records, plus those that were sold before the history began.
     pub(in crate::shop) fn sold(&self) -> i64 {
         self.sold_on_record.saturating_add(self.sold_before.unwrap_or(0))
+    }
+
+    /// The same, if the run has sold this many.
+    pub(in crate::shop) fn sold_with(&self, by_run: i64) -> i64 {
+        self.sold().saturating_sub(self.sold_by_run).saturating_add(by_run)
     }
 
     /// Whether the last revision sold tickets that do not exist.

@@ -96,6 +96,10 @@ impl<Side: Rule> Check for BothSides<Side> {
         }
     }
 
+    fn recount(&mut self) {
+        self.stored.iter_mut().for_each(|stored| stored.recount());
+    }
+
     fn applies(&self) -> bool {
         self.buyers.as_ref().is_some_and(|(rule, sale)| rule.applies(sale)) || self.stored.as_ref().is_some_and(|stored| stored.applies())
     }

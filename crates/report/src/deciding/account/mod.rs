@@ -154,6 +154,10 @@ fn load<'run>(facts: RunFacts<'_>, statistics: &'run Statistics, amounts: Amount
     match &statistics.stopped {
         Some(LoadStopped::NearQuota { .. }) => Outcome::NotTested(Gap::NearQuota, None),
         Some(LoadStopped::Shortage(shortage)) => Outcome::NotTested(Gap::Shortage(shortage), None),
+        // The load counts its sales by the log. After a divergence, it may wait for tickets that the members have already sold.
+        Some(LoadStopped::Stalled { .. }) if has_violation && facts.tickets.is_some_and(|tickets| tickets.sold >= tickets.stock) => {
+            Outcome::Tested
+        }
         Some(LoadStopped::Stalled { .. }) => Outcome::NotTested(Gap::Stalled, Some(RunVerdict::Unknown)),
         None if statistics.timeline.load().is_none() => Outcome::NotTested(Gap::NeverBegan, None),
         None if statistics.interrupted && (is_short || share.is_none()) => Outcome::NotTested(Gap::Interrupted, None),

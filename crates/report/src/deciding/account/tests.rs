@@ -153,6 +153,18 @@ fn a_load_that_ends_before_its_duration_or_total_is_marked_whatever_stopped_it()
     assert_eq!(Note::TotalReached(300).to_string(), "The load ended when it reached 300 operations (load.total).");
 }
 
+#[test]
+fn a_sale_that_a_recount_shows_as_sold_out_has_not_stalled() {
+    let mut statistics = statistics(&[]);
+    statistics.stopped = Some(LoadStopped::Stalled { waited: 10_000 * MS });
+    let has_stalled = |sold| {
+        let tickets = Some(TicketsResult { stock: 5, sold, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+        let result = RunResult { tickets, checks: vec![finding("divergence", Verdict::Violation, &[])], ..RunResult::default() };
+        matches!(load((&result).into(), &statistics, Amounts::default()), Outcome::NotTested(Gap::Stalled, _))
+    };
+    assert_eq!([has_stalled(4), has_stalled(5)], [true, false]);
+}
+
 /// Whether a write lacked a majority, and if so, whether the proxies prove that.
 fn lacks_majority(faults: &[Fault], member: MemberIndex, span_ms: [Nanos; 2]) -> Option<bool> {
     let ([sent, done], id) = (span_ms.map(|ms| ms * MS), CallId { worker: 1, sequence: 1 });

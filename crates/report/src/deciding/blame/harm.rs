@@ -3,8 +3,6 @@
 use itertools::Itertools as _;
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
-use ticketcd_judge::core::cause::Cause::Divergence;
-use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::shop::oversell::{OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
 use ticketcd_judge::shop::{answers, conservation, holds, indexes, ledger, locks, oversell, refusal, revenue};
@@ -34,6 +32,7 @@ static HARMS: &[(Mention, &[&AnomalyKind])] = &[
     (Mention::Always, &[&ledger::REFUSED_BUT_APPLIED]),
     (Mention::Always, &[&ledger::DIVERGENT_ORDER]),
     (Mention::Always, &[&ledger::PHANTOM_ORDER]),
+    (Mention::Always, &[&ledger::BLOCKED_SEAT]),
     (Mention::IfWorst, &[&ledger::ALTERED_ORDER]),
     (Mention::IfWorst, &[&ledger::WRONG_SEATS]),
     (Mention::IfWorst, &[&answers::WRONG_AMOUNT]),
@@ -116,8 +115,7 @@ impl<'run> Harms<'run> {
         let others = others.iter().filter(|(mention, _)| *mention == Mention::Always).map(|(_, cause)| cause);
         let listed = [worst].into_iter().chain(others).take(listed_max).skip(oversell.iter().len());
         let listed = list(listed.map(|cause| clause(cause, self.facts)), "and");
-        // After a divergence, the purchase records are a mixture of the members' histories, so their sum is no member's revenue.
-        let has_amount = self.causes().skip(1).any(|cause| cause.finding.is(&revenue::CHECK) && cause.group.cause.is_none());
+        let has_amount = self.causes().skip(1).any(|cause| cause.finding.is(&revenue::CHECK)) && !has_revenue_per_member(self.facts);
         let mut sentences = Vec::from_iter(oversell);
         if !listed.is_empty() {
             sentences.push(capitalized(&listed) + ".");
@@ -141,6 +139,7 @@ fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
     let number = extent(cause);
     let group = cause.group;
     let [orders, seats, reservations] = ["order", "seat", "reservation"].map(|noun| counted_were(number, noun));
+    let of_ledger = |what| orders_or_cancellations(cause, what);
     let often = format!("in {}", counted(number, "case"));
     let types = counted(number, "ticket type");
     let twice = if number == group.count { "twice" } else { "more than once" };
@@ -148,20 +147,18 @@ fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
     let is_of_sums = cause.is_from_outside(facts) && (group.first.orders.is_empty() || group.last.orders.is_empty());
     let at_least = |noun| format!("{}{}", if number > 1 { "at least " } else { "" }, counted_were(group.worst.severity, noun));
     match cause {
-        // The log then has each revision from one member only, so it misses some of the seats that the members gave to different buyers.
-        _ if cause.is(&oversell::SEAT_SOLD_TWICE) && matches!(group.cause, Some(Divergence { .. })) => {
-            format!("at least {seats} sold {twice}")
-        }
-        _ if cause.is(&oversell::SEAT_SOLD_TWICE) || cause.is(&answers::SEAT_CONFIRMED_TWICE) => format!("{seats} sold {twice}"),
+        _ if is_lower_bound(cause, facts) => format!("at least {seats} sold {twice}"),
+        _ if is_double_sale(cause) => format!("{seats} sold {twice}"),
         _ if cause.is(&OVERSOLD) => format!("a ticket type was oversold by {} during the sale", counted(group.worst.severity, "ticket")),
         _ if cause.is(&answers::CONFIRMED_BEYOND_STOCK) => format!("{orders} confirmed beyond the stock"),
         _ if cause.is(&ledger::LOST_ORDER) && is_of_sums => format!("{} lost", at_least("confirmed ticket")),
         _ if cause.is(&ledger::LOST_ORDER) => lost_orders(cause),
-        _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out more than once"),
-        _ if cause.is(&ledger::REFUSED_BUT_APPLIED) => format!("{orders} rejected but carried out nevertheless"),
-        _ if cause.is(&ledger::DIVERGENT_ORDER) => format!("{orders} stored on some members but missing on others"),
+        _ if cause.is(&ledger::DUPLICATE_ORDER) => of_ledger("carried out more than once"),
+        _ if cause.is(&ledger::REFUSED_BUT_APPLIED) => of_ledger("rejected but carried out nevertheless"),
+        _ if cause.is(&ledger::DIVERGENT_ORDER) => of_ledger("stored on some members but missing on others"),
         _ if cause.is(&ledger::PHANTOM_ORDER) && is_of_sums => format!("{} sold without an order that explains it", at_least("ticket")),
         _ if cause.is(&ledger::PHANTOM_ORDER) => format!("{orders} stored that no buyer had placed"),
+        _ if cause.is(&ledger::BLOCKED_SEAT) => format!("{seats} blocked by cancelled or missing orders"),
         _ if cause.is(&ledger::ALTERED_ORDER) => format!("{orders} not stored as placed and confirmed"),
         _ if cause.is(&ledger::WRONG_SEATS) => format!("{orders} recorded with the wrong seats"),
         _ if cause.is(&answers::WRONG_AMOUNT) => format!("{orders} charged the wrong amount"),
@@ -200,12 +197,27 @@ fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
     }
 }
 
+/// How many of the orders that a harm has hit were cancellations.
+fn cancellations_among(cause: &Cause<'_>) -> u64 {
+    let counted = ledger::CANCELLATIONS_AMONG.iter().find(|(kind, _)| cause.is(kind));
+    counted.and_then(|(_, evidence)| cause.finding.count(evidence)).unwrap_or(0)
+}
+
+/// `4 cancellations were {what}`. The ledger counts a cancellation as an order, but a reader does not.
+fn orders_or_cancellations(cause: &Cause<'_>, what: &str) -> String {
+    let all = cause.group.count;
+    match cancellations_among(cause) {
+        0 => format!("{} {what}", counted_were(all, "order")),
+        cancellations if cancellations == all => format!("{} {what}", counted_were(all, "cancellation")),
+        cancellations => format!("{} {what} (including {})", counted_were(all, "order"), counted(cancellations, "cancellation")),
+    }
+}
+
 /// An order that got no response can be lost too, once it has been written.
 fn lost_orders(cause: &Cause<'_>) -> String {
     let all = cause.group.count;
-    let of_them = |evidence: &Evidence| cause.finding.count(evidence).unwrap_or(0);
-    let confirmed = all.saturating_sub(of_them(&ledger::UNACKNOWLEDGED_LOST));
-    let cancellations = of_them(&ledger::CANCELLATIONS_LOST);
+    let confirmed = all.saturating_sub(cause.finding.count(&ledger::UNACKNOWLEDGED_LOST).unwrap_or(0));
+    let cancellations = cancellations_among(cause);
     let noun = if cancellations == all { "cancellation" } else { "order" };
     let parts = [
         (0 < confirmed && confirmed < all).then(|| format!("{} of them confirmed", count(confirmed))),
@@ -272,8 +284,44 @@ fn revenue_error(facts: RunFacts<'_>) -> Option<String> {
 }
 
 /// If so, the sums of the sale are incomplete.
-pub(crate) fn has_unreadable_values<'run>(facts: impl Into<RunFacts<'run>>) -> bool {
+fn has_unreadable_values<'run>(facts: impl Into<RunFacts<'run>>) -> bool {
     facts.into().finding(&ledger::CHECK).is_some_and(|finding| finding.anomalies.iter().any(|group| group.is(&ledger::UNREADABLE_VALUE)))
+}
+
+/// Whether the members hold different orders, so that the revenue is only that of one member.
+pub(crate) fn has_revenue_per_member<'run>(facts: impl Into<RunFacts<'run>>) -> bool {
+    groups(facts.into().checks).any(|(_, group)| group.is(&ledger::DIVERGENT_ORDER))
+}
+
+/// The number of tickets sold, or its range if the members differ: `9,998 to 10,000`. The error says why there is no such number.
+pub(crate) fn tickets_sold(result: &RunResult, sold: u64) -> Result<String, &'static str> {
+    if has_unreadable_values(result) {
+        return Err("not counted, because some values cannot be read");
+    }
+    if oversell::MEMBERS_RECOUNTED.count_in(&result.checks) == Some(0) {
+        return Err("not counted, because the members disagreed and none could be read in the end");
+    }
+    Ok(match oversell::SALES_SPREAD.count_in(&result.checks) {
+        Some(spread @ 1..) => format!("{} to {}", count(sold.saturating_sub(spread)), count(sold)),
+        _ => count(sold),
+    })
+}
+
+/// How many seats were sold twice, by the check that has seen most of them, and whether that is a lower bound.
+pub(crate) fn seats_sold_twice(result: &RunResult) -> Option<String> {
+    let cause = Harms::of(result).causes().find(is_double_sale)?;
+    Some(format!("{}{}", if is_lower_bound(&cause, result.into()) { "at least " } else { "" }, counted(extent(&cause), "seat")))
+}
+
+/// Without a single log, no check sees every double sale. The final data lacks those that a cancellation has ended, and the receipts lack
+/// those whose buyer got no response.
+fn is_lower_bound(cause: &Cause<'_>, facts: RunFacts<'_>) -> bool {
+    let is_recounted = oversell::MEMBERS_RECOUNTED.count_in(facts.checks).is_some();
+    is_double_sale(cause) && is_recounted && oversell::SEATS_SOLD_TWICE.count_in(facts.checks) > Some(0)
+}
+
+fn is_double_sale(cause: &Cause<'_>) -> bool {
+    cause.is(&oversell::SEAT_SOLD_TWICE) || cause.is(&answers::SEAT_CONFIRMED_TWICE)
 }
 
 /// Why the number of tickets sold is not as healthy as it looks, as a clause.
@@ -285,6 +333,7 @@ pub(crate) fn behind_tickets_sold(result: &RunResult) -> Option<String> {
         &ledger::LOST_ORDER,
         &ledger::DUPLICATE_ORDER,
         &ledger::DIVERGENT_ORDER,
+        &ledger::BLOCKED_SEAT,
     ];
     kinds.into_iter().find_map(|kind| harms.clause(kind))
 }

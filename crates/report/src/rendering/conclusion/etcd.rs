@@ -1,18 +1,24 @@
 //! The conclusion of a run in which etcd violated a guarantee. In a sale, it begins with the harm to the buyers.
 
 use itertools::Itertools as _;
+use ticketcd_history::names::CheckName;
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::known_bugs::KnownBug;
 
 use super::shop::seller;
 use super::{Cause, Conclusion};
+use crate::deciding::blame::fails_the_run;
 use crate::deciding::blame::harm::Harms;
 use crate::deciding::blame::shop::{is_seller_cleared, root_causes};
 use crate::deciding::result::RunResult;
 use crate::numbers::seconds;
 
 const REPORT_IT: &str = "Repeat the run with the same seed to see whether it happens again. To report the bug, attach the run directory.";
+
+const CHECKS_OF_RESPONSES: [CheckName; 5] =
+    [CheckName::RealTime, CheckName::Reads, CheckName::Serializable, CheckName::Sessions, CheckName::Branch];
+const CHECKS_OF_DATA: [CheckName; 2] = [CheckName::Replicas, CheckName::Authorship];
 
 /// The conclusion if the whole cluster went back in time. Every check fails then, but that need not be a bug of etcd.
 pub(super) fn rollback(result: &RunResult) -> Option<Conclusion<'static>> {
@@ -91,10 +97,23 @@ fn doubt(result: &RunResult, harms: &Harms<'_>) -> Option<String> {
     (!is_seller_cleared(harms, result)).then(|| format!("That may be the cause, but the checks do not rule out {}.", seller(result)))
 }
 
-/// Only if the run was a sale, and all of the shop's checks passed.
+/// Only if the run was a sale, and all of the shop's checks passed. They look at orders, stock and revenue, so they cannot rule out that a
+/// wrong response, or a difference in another key, has harmed a buyer.
 fn no_harm(result: &RunResult) -> Option<String> {
     let verdict = result.checks.iter().filter(|finding| is_of_shop(&finding.name)).map(|finding| finding.verdict).max();
-    (verdict == Some(Verdict::Pass) && result.tickets.is_some()).then(|| "The shop's checks found no harm to buyers.".to_owned())
+    if verdict != Some(Verdict::Pass) || result.tickets.is_none() {
+        return None;
+    }
+    let has_failed =
+        |checks: &[CheckName]| result.checks.iter().any(|finding| checks.contains(&finding.check()) && fails_the_run(result, finding));
+    let sentence = if has_failed(&CHECKS_OF_RESPONSES) {
+        "The orders and the revenue add up, but clients got outdated or wrong responses."
+    } else if has_failed(&CHECKS_OF_DATA) {
+        "The orders and the revenue add up."
+    } else {
+        "The shop's checks found no harm to buyers."
+    };
+    Some(sentence.to_owned())
 }
 
 /// `m2 panicked 10.3 s into the run.` None if the cause is not the end of a member.

@@ -13,7 +13,7 @@ use ticketcd_judge::shop::ledger;
 pub use crate::deciding::blame::Cause;
 use crate::deciding::blame::harm::Harms;
 pub use crate::deciding::blame::harm::{Oversold, oversold};
-pub(crate) use crate::deciding::blame::harm::{behind_tickets_sold, has_unreadable_values};
+pub(crate) use crate::deciding::blame::harm::{behind_tickets_sold, has_revenue_per_member, seats_sold_twice, tickets_sold};
 use crate::deciding::blame::{Blame, fails_the_run};
 use crate::deciding::decide::inconclusive;
 use crate::deciding::objectives::ObjectiveOutcome;

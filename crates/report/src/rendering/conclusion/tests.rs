@@ -175,6 +175,32 @@ fn a_harm_that_is_unproven_or_was_not_found_is_not_claimed() {
     assert!(text(&result).starts_with("etcd violated") && !text(&result).contains("harm"), "{}", text(&result));
     result.checks[0] = found("ledger", &[], &[]);
     assert!(text(&result).ends_with("The shop's checks found no harm to buyers."), "{}", text(&result));
+    result.checks.push(found("reads", &["wrong_count"], &[]));
+    assert!(text(&result).ends_with("but clients got outdated or wrong responses."), "{}", text(&result));
+}
+
+#[test]
+fn cancellations_are_not_called_orders() {
+    let headline_with = |cancellations| {
+        let mut ledger = found("ledger", &["refused_but_applied"], &[("cancellations_rejected_but_applied", cancellations)]);
+        ledger.anomalies[0].count = 4;
+        headline(&violated("seats", vec![ledger]))
+    };
+    assert_eq!(headline_with(4), "4 cancellations were rejected but carried out nevertheless.");
+    assert_eq!(headline_with(1), "4 orders were rejected but carried out nevertheless (including 1 cancellation).");
+}
+
+#[test]
+fn the_tickets_line_agrees_with_the_headline_and_shows_that_members_differ() {
+    let summary = |of_oversell: Finding| {
+        let twice = found("answers", &["seat_confirmed_twice"], &[("seats_confirmed_twice", 9)]);
+        crate::markdown(&lost_orders(&[], vec![of_oversell, twice]))
+    };
+    let evidence = [("seats_sold_twice", 7), ("members_recounted", 3), ("sales_spread", 2)];
+    let differing = summary(found("oversell", &["seat_sold_twice"], &evidence));
+    assert!(differing.contains("4,998 to 5,000 sold from a stock of 5,000, at least 9 seats more than once"), "{differing}");
+    let unread = summary(found("oversell", &[], &[("members_recounted", 0)]));
+    assert!(unread.contains("not counted") && !unread.contains("5,000 of 5,000"), "{unread}");
 }
 
 #[test]

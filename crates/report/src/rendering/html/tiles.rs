@@ -11,7 +11,7 @@ use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::{most_often, objectives};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
-use crate::rendering::conclusion::{behind_tickets_sold, oversold};
+use crate::rendering::conclusion::{behind_tickets_sold, oversold, tickets_sold};
 use crate::rendering::load_lines::{self, has_load, sold_out};
 use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
 use crate::table::{BAD, DOUBTFUL};
@@ -76,13 +76,17 @@ fn is_violated(result: &RunResult, check: &CheckName) -> bool {
 fn tickets(result: &RunResult) -> Option<Tile> {
     let tickets = result.tickets.as_ref()?;
     let share = |sold: u64, stock: u64| format!("{} of {}", count(sold), count(stock));
+    let sold = match tickets_sold(result, tickets.sold) {
+        Ok(sold) => sold,
+        Err(why_not) => return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", "–".to_owned(), why_not.to_owned()) }),
+    };
     if let Some(harm) = behind_tickets_sold(result).filter(|_| oversold(result).is_none() && tickets.sold <= tickets.stock) {
         let remark = format!("of {} on record, but {harm}", count(tickets.stock));
-        return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", count(tickets.sold), remark) });
+        return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", sold, remark) });
     }
     if !is_violated(result, &CheckName::Oversell) {
         let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(result)).join("; ");
-        return Some(Tile::new("Tickets sold", count(tickets.sold), remark));
+        return Some(Tile::new("Tickets sold", sold, remark));
     }
     // The unsold tickets of other types would hide an oversell in the totals, so the tile leads with the excess.
     let (name, value, remark) = match oversold(result) {

@@ -5,6 +5,7 @@ mod claims;
 mod double_sale;
 mod halls;
 mod race;
+mod recount;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use ticketcd_history::call::{Invoke, Return};
@@ -38,6 +39,8 @@ struct SeatOwners {
     owners: FxHashMap<u32, Vec<Owner>>,
     /// The seats that have had two owners at any time.
     sold_twice: FxHashSet<u32>,
+    /// The last double sale of each seat that the log shows after a gap. It counts only if a member holds both orders in the end.
+    unproven: FxHashMap<u32, DoubleSale>,
 }
 
 #[derive(Clone)]
@@ -101,18 +104,23 @@ impl SeatBook {
                 } else if owners.iter().all(|owner| *owner.order != *id) {
                     let second = Owner { order: id.into(), at: revision.at, revision: revision.revision, claim };
                     let key = self.keys.seat(event.to_text(), &line.kind, seat);
-                    // The gap may have cancelled the earlier order.
-                    if let Some(first) = owners.last().filter(|_| !revision.after_hole) {
-                        found.push(DoubleSale {
+                    if let Some(first) = owners.last() {
+                        let sale = DoubleSale {
                             event: event.clone(),
                             kind: line.kind.clone(),
                             seat,
                             first: first.clone(),
                             second: second.clone(),
                             overwrote_key: revision.events.iter().any(|written| written.kv.key == key && written.kv.version > 1),
-                        });
-                        hall.sold_twice.insert(seat);
-                        self.first_double_sale.get_or_insert(revision.at);
+                        };
+                        // The gap may have cancelled the earlier order.
+                        if revision.after_hole {
+                            hall.unproven.insert(seat, sale);
+                        } else {
+                            found.push(sale);
+                            hall.sold_twice.insert(seat);
+                            self.first_double_sale.get_or_insert(revision.at);
+                        }
                     }
                     owners.push(second);
                     self.sales += 1;
