@@ -23,6 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::context::{HEALTH_TIMEOUT, RunContext, failed, prober};
+use super::stuck_members::{TERMINATION_GRACE, stop_stuck_members};
 use crate::tasks::boxed;
 
 /// etcd gives up on a request after this time plus two election timeouts. Once nothing delays a write on its way to etcd, it cannot be
@@ -40,10 +41,6 @@ const WATCHERS_TIMEOUT: Duration = Duration::from_secs(15);
 const INTERRUPTED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long each step waits for members that did not recover from a fault. It is short, because they have already had a minute.
 const UNRECOVERED_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long such a member gets to show that it is alive at all.
-const HUNG_AFTER: Duration = Duration::from_secs(3);
-/// How long a member gets to exit before it is killed. A member without a quorum may hang, and etcd promises to survive a kill.
-const TERMINATION_GRACE: Duration = Duration::from_millis(500);
 
 /// The error for a step that ran out of time after the load was stopped early.
 const OUT_OF_TIME: &str = "the cluster did not become idle in time after the load was stopped";
@@ -80,7 +77,7 @@ pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&Op
 }
 
 async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
-    stop_hung_members(context).await;
+    stop_stuck_members(context).await;
     warn("before the audit", make_room(context).await);
     if let Some(opened) = opened {
         warn("the stock was not restored to the tickets", restore_stock(context, opened).await);
@@ -104,25 +101,6 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
         audit(AuditStage::Restarted, &context.direct, &paging, &context.sink).await;
     }
     Ok(())
-}
-
-/// Stops the members that did not recover from a fault in the time that they had, and still don't respond. Every later step would wait
-/// for them in vain, which adds up to minutes.
-async fn stop_hung_members(context: &RunContext<'_>) {
-    if !context.is_unrecovered.load(Ordering::Relaxed) || !context.testbed.capabilities().restarts_for_audit {
-        return;
-    }
-    for member in context.testbed.members() {
-        let Ok(control) = context.testbed.member(member) else { continue };
-        if !control.is_running() {
-            continue;
-        }
-        if context.direct[member.index()].status(HUNG_AFTER + context.testbed.loading_time()).await.is_err() {
-            tracing::warn!("{} still does not respond, so it is stopped and not audited", member.name());
-            // The error is ignored, because the member may have exited in the meantime.
-            let _ = control.terminate(TERMINATION_GRACE).await;
-        }
-    }
 }
 
 /// Begins a new count of audited keys in the progress line.

@@ -36,6 +36,7 @@ mod site;
 mod speed;
 mod stall;
 mod steady_state;
+mod stuck_members;
 pub mod suite;
 mod visit;
 mod workload_load;

@@ -97,6 +97,7 @@ struct OnlineJudge {
     sale: Option<LiveSale>,
     /// Ends the load, when the run is to end with its first violation.
     stop: Option<CancellationToken>,
+    violated: CancellationToken,
     /// Whether to report the violation on standard error. A run that looks for a known violation does not.
     is_news: bool,
     page: Option<Page>,
@@ -145,7 +146,8 @@ impl OnlineJudge {
             Some(page) if info.workload == WorkloadKind::Shop => Some(LiveSale::new(page.clone(), info)),
             _ => None,
         };
-        Some(Self { pending: Some(pending), judge: None, has_found_violation: false, sale, stop, is_news, page: page.clone() })
+        let violated = setup.violated.clone();
+        Some(Self { pending: Some(pending), judge: None, has_found_violation: false, sale, stop, violated, is_news, page: page.clone() })
     }
 }
 
@@ -180,6 +182,7 @@ impl Reader for OnlineJudge {
             if self.is_news {
                 note(Screen::of_stderr().message(&format!("\n{alarm}\nStopping the load, because this run ends at its first violation.")));
             }
+            self.violated.cancel();
             stop.cancel();
         }
         self.has_found_violation = true;

@@ -142,6 +142,8 @@ pub(super) struct Setup {
     /// Cancelled by Ctrl-C.
     pub(super) interrupted: CancellationToken,
     pub(super) shortened: Shortened,
+    /// Cancelled when the load is stopped at its first violation.
+    pub(super) violated: CancellationToken,
     pub(super) audit_progress: AuditProgress,
     pub(super) threads: host::Threads,
 }
@@ -254,6 +256,7 @@ impl Setup {
             guard: None,
             interrupted: CancellationToken::new(),
             shortened: Shortened::default(),
+            violated: CancellationToken::new(),
             audit_progress: AuditProgress::default(),
             threads: host::Threads::default(),
         };
