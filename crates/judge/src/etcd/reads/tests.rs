@@ -301,6 +301,18 @@ fn a_read_must_see_the_writes_before_it_in_its_own_transaction_and_no_others() {
 }
 
 #[test]
+fn the_wrong_count_of_a_range_concerns_no_single_key() {
+    let keys = |end| {
+        let mut etcd = shelf();
+        etcd.call(1, Request::Range(Range { count_only: true, ..range("a", end) }));
+        etcd.edit_response(|response| response.body = ResponseBody::Range(RangeResponse::default()));
+        judge(&etcd.finish()).anomalies.remove(0).first.keys
+    };
+    assert_eq!(keys(""), ["a"]);
+    assert_eq!(keys("z"), [""; 0]);
+}
+
+#[test]
 fn a_deletion_counts_what_was_there() {
     let mut etcd = shelf();
     etcd.call(1, Request::Delete(Delete { key: "a".into(), range_end: "z".into(), ..Delete::default() }));
