@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn shares_of_a_mix_stand_in_order() {
-        let mix_of_shop = Mix { purchase: 30, search: 0, orders: 0, revenue: 0, range_compare: 0, cancel: 1, watcher: 169 };
+        let mix_of_shop = Mix { purchase: 30, cancel: 1, watcher: 169, ..Mix::default() };
         let shares = mix(&Load { mix: mix_of_shop, ..Load::default() });
         assert_eq!(shares, [("watch".to_owned(), 84), ("purchase".to_owned(), 15), ("cancel".to_owned(), 1)]);
     }

@@ -261,6 +261,7 @@ fn mix(generator: &mut Generator<'_>, strategy: &StrategyName) -> Mix {
         range_compare: nonzero_in_percent(40),
         cancel: nonzero_in_percent(35),
         watcher: nonzero_in_percent(50),
+        ..Mix::default()
     };
     // Orders are cancelled without a lock, on which these strategies rely.
     if matches!(strategy, StrategyName::Lock | StrategyName::FencedLock) {
@@ -270,7 +271,7 @@ fn mix(generator: &mut Generator<'_>, strategy: &StrategyName) -> Mix {
     if matches!(strategy, StrategyName::Lock | StrategyName::FencedLock | StrategyName::Hold) {
         mix.purchase = mix.purchase.max(10);
     }
-    if mix == (Mix { purchase: 0, search: 0, orders: 0, revenue: 0, range_compare: 0, cancel: 0, watcher: 0 }) {
+    if mix == (Mix { purchase: 0, ..Mix::default() }) {
         mix.purchase = 100;
     }
     mix

@@ -11,8 +11,8 @@ use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_load::settings::Load as LoadSettings;
-use ticketcd_load::workload::{ActiveWorkload, Started, WorkloadContext};
-use ticketcd_load::{BoxOffice, Load, LoadGenerator, Share, ShopWorkload, Workers, balancer};
+use ticketcd_load::workload::{ActiveWorkload, SeedError, Started, WorkloadContext, WorkloadPlan};
+use ticketcd_load::{BackgroundClients, BoxOffice, Load, LoadGenerator, Share, ShopWorkload, Workers, balancer};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::{Shop, Supervision};
 use ticketcd_testbed::fault::Instances;
@@ -33,6 +33,7 @@ const QUEUE_GRACE: Duration = Duration::from_secs(2);
 pub(super) struct WorkloadLoad<'run> {
     settings: &'run LoadSettings,
     load: Load,
+    background: Option<BackgroundClients>,
     extension_max: Duration,
     /// The calibrated rate in operations per second. A rate that is given as a percentage refers to it.
     base_rate: f64,
@@ -56,7 +57,7 @@ impl<'run> WorkloadLoad<'run> {
     /// Seeds the workload, calibrates the load and warms it up. `None` if the run is stopped before the keys are written.
     pub(super) async fn start(context: &RunContext<'run>, clients: &[Client], outcomes: Outcomes) -> Result<Option<Self>, InvalidReason> {
         context.enter(Phase::Seed).await;
-        let Some(workload) = unless_stopped(seed(context).await)? else { return Ok(None) };
+        let Some(workload) = unless_stopped(seed(context, &context.scenario.load).await)? else { return Ok(None) };
         Self::warm_up(context, workload, clients, outcomes).await
     }
 
@@ -68,6 +69,7 @@ impl<'run> WorkloadLoad<'run> {
         outcomes: Outcomes,
     ) -> Result<Option<Self>, InvalidReason> {
         let settings = &context.scenario.load;
+        let Some(background) = unless_stopped(open_background(context, clients).await)? else { return Ok(None) };
         let shop = ShopWorkload::downcast(&*workload);
         let sale = shop.map(|shop| RunningShop::open(context, clients, shop.shop().clone(), shop.catalogue()));
         if let Some((shop, gate)) = shop.zip(context.setup.gate.clone()) {
@@ -102,7 +104,17 @@ impl<'run> WorkloadLoad<'run> {
         context.enter(Phase::Measurement).await;
         let may_extend = settings.minimum_operations().is_some() || context.setup.steady_state.is_some();
         let extension_max = if may_extend { context.setup.extension_max } else { Duration::ZERO };
-        Ok(Some(Self { settings, load, extension_max, base_rate, outcomes, measurement_began: context.sink.now(), sale, round_ended }))
+        Ok(Some(Self {
+            settings,
+            load,
+            background,
+            extension_max,
+            base_rate,
+            outcomes,
+            measurement_began: context.sink.now(),
+            sale,
+            round_ended,
+        }))
     }
 }
 
@@ -133,16 +145,28 @@ impl LoadSource for WorkloadLoad<'_> {
                 over.cancel();
             }))
         });
-        if let Arrivals::Search(search) = &self.settings.arrivals {
-            capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
-        } else {
-            // The duration includes the longest extension, but `over` ends the load as soon as it has completed enough operations.
-            self.load.drive(Phase::Measurement, self.settings.duration.0 + self.extension_max, self.base_rate, over).await;
-        }
+        let buyers = async {
+            if let Arrivals::Search(search) = &self.settings.arrivals {
+                capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
+            } else {
+                // The duration includes the longest extension, but `over` ends the load as soon as it has completed enough operations.
+                self.load.drive(Phase::Measurement, self.settings.duration.0 + self.extension_max, self.base_rate, over).await;
+            }
+            over.cancel();
+        };
+        let background = async {
+            if let Some(background) = &self.background {
+                background.run_until(over).await;
+            }
+        };
+        tokio::join!(buyers, background);
     }
 
     async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason> {
         self.load.close().await;
+        if let Some(background) = self.background {
+            background.close().await;
+        }
         let Some(sale) = self.sale else { return Ok(None) };
         sale.over.cancel();
         sale.sweeper.await.map_err(failed(RunStep::Load))?;
@@ -186,20 +210,28 @@ fn shop_client(context: &RunContext<'_>, clients: &[Client]) -> RecordingClient 
     RecordingClient::new(clients.to_vec(), MemberIndex(0), settings.timeout.0, context.sink.clone()).through(balancer(settings, clients))
 }
 
-async fn seed(context: &RunContext<'_>) -> Started {
+/// Seeds the workload of the background clients and creates them, if the scenario has any.
+async fn open_background(context: &RunContext<'_>, clients: &[Client]) -> Result<Option<BackgroundClients>, SeedError> {
+    let Some(settings) = context.scenario.load.background_load() else { return Ok(None) };
+    let workload = seed(context, &settings).await?;
+    let seed = context.setup.options.seed;
+    BackgroundClients::open(&settings, seed, workload, clients, context.sink.clone(), &context.stop).await.map(Some)
+}
+
+async fn seed(context: &RunContext<'_>, settings: &LoadSettings) -> Started {
     let setup = context.setup;
     let script_log = RunDir::new(&setup.directory).script_log();
     let workload_context = WorkloadContext {
-        plan: context.workload_plan(),
+        plan: WorkloadPlan { clients: settings.buyers, ..context.workload_plan() },
         run_tag: &setup.info.run_tag,
         date: &purchase_date(),
         store: &setup.info.etcd,
         owns_key_space: context.testbed.capabilities().owns_key_space,
         progress: context.collectors.collector_progress(),
-        watches: context.watches.clone(),
+        watches: settings.watches().and(context.watches.clone()),
         supervision: Some(Supervision { supervisor: &setup.supervisor, log: &script_log }),
     };
-    context.scenario.load.workload_settings().seed(&workload_context, &context.seed_target()).await
+    settings.workload_settings().seed(&workload_context, &context.seed_target()).await
 }
 
 /// Hands the load to the drivers, each of which starts the workload for itself. Without drivers, the workers of this process get the

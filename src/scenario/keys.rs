@@ -49,7 +49,7 @@ pub struct Section {
 
 /// Tables that are listed before or after others; the rest is in alphabetical order.
 const FIRST: [&str; 8] = ["name", "description", "expect", "cluster", "dataset", "buyers", "strategy", "at"];
-const LAST: [&str; 7] = ["alternatives", "load", "objective", "known", "fault", "random_faults", "inject"];
+const LAST: [&str; 8] = ["alternatives", "background", "load", "objective", "known", "fault", "random_faults", "inject"];
 
 /// Every table of a scenario.
 pub fn sections() -> Vec<Section> {

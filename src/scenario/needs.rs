@@ -9,7 +9,11 @@ use super::Scenario;
 impl Scenario {
     /// Names the features that its load needs and a store lacks; `None` if it can run there.
     pub fn unsupported_by(&self, store: &EtcdInfo) -> Option<String> {
-        let lacking = self.load.workload_settings().needs().into_iter().filter(|feature| !store.supports(*feature));
+        let mut needs = self.load.workload_settings().needs();
+        if let Some(background) = self.load.background_load() {
+            needs.extend(background.workload_settings().needs());
+        }
+        let lacking = needs.into_iter().unique().filter(|feature| !store.supports(*feature));
         Some(lacking.map(|feature| feature.in_words()).join(", ")).filter(|words| !words.is_empty())
     }
 }

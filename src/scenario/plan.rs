@@ -128,6 +128,9 @@ impl Scenario {
         let warm_up = if load.warm_up.0.is_zero() { String::new() } else { format!(", after a warm-up of {}", time(load.warm_up.0)) };
         let mut lines =
             vec![format!("{} {}{warm_up}", counted(load.buyers.into(), client), self.length()), arrivals_line(&load.arrivals), work];
+        if let Some(background) = load.background_load() {
+            lines.push(format!("{} with workload {}", counted(background.buyers.into(), "background client"), background.subject()));
+        }
         if self.may_shorten_warm_up() {
             lines.push("the warm-up ends early if it could sell more than a tenth of the tickets".to_owned());
         }

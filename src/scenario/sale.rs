@@ -33,7 +33,7 @@ impl Scenario {
     }
 
     /// Spares an existing cluster the optional housekeeping. A built-in scenario that has such housekeeping is meant for any cluster, so
-    /// it also does without the flags and the recording that the chosen one cannot have. What the overrides ask for always stays.
+    /// it also does without the flags, the recording and the background clients that the chosen one cannot have. What the overrides ask for always stays.
     pub(super) fn fit_to_cluster(&mut self, is_built_in: bool, overrides: &[Override]) {
         let is_set = |key: &str| overrides.iter().any(|change| change.is_for(key));
         let housekeeping = &mut self.load.housekeeping;
@@ -47,6 +47,9 @@ impl Scenario {
         let not_ours = "ticketcd did not start this cluster";
         if is_built_in && is_existing && !is_set("cluster.flags") && !take(&mut self.cluster.flags).is_empty() {
             self.skipped.add(RequestKind::Load, "the scenario's etcd flags", not_ours);
+        }
+        if is_built_in && is_existing && !is_set("load.background.clients") && take(&mut self.load.background).clients > 0 {
+            self.skipped.add(RequestKind::Load, "the background clients", not_ours);
         }
         let steps = [
             ("periodic compaction", "load.housekeeping.compact_every", &mut housekeeping.compact_every),
@@ -178,9 +181,9 @@ mod tests {
 
     #[test]
     fn a_fault_cannot_follow_one_that_comes_later_in_the_sale() {
-        let error = with("hard-concert", &["fault.2.when.event.sold=20%"]).unwrap_err();
+        let error = with("hard-concert", &["fault.3.when.event.sold=20%"]).unwrap_err();
         assert!(error.contains("waits for 20% of the sale, but follows a fault at 35%"), "{error}");
         assert!(with("hard-concert", &["fault.0.at=1s"]).unwrap_err().contains("a fast sale would pass"));
-        with("hard-concert", &["fault.2.at=1s"]).unwrap();
+        with("hard-concert", &["fault.3.at=1s"]).unwrap();
     }
 }

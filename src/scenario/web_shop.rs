@@ -16,6 +16,7 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
         ("load.only_members", !load.only_members.is_empty()),
         ("load.members", load.members != Load::default().members),
         ("load.mix", load.mix != Mix { purchase: load.mix.purchase, ..Mix::default() }),
+        ("load.background", load.background.clients > 0),
         ("program.begins_with_key", !program.begins_with_key.is_empty()),
         ("program.must_exit", program.must_exit),
     ];

@@ -94,6 +94,7 @@ mod support;
 mod terminal;
 mod testbed;
 mod tokens;
+mod varied_sale;
 mod vary;
 mod verify;
 mod waivers;

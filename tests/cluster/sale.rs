@@ -178,7 +178,7 @@ mod alone {
         output.expect_code(0).expect_unwrapped("10,000 of 10,000 sold");
         output.expect_unwrapped("Survived compaction, defragmentation, snapshot transfer, leader pause, full restart, power loss");
         let logs = ["m1", "m2", "m3"].map(|member| std::fs::read_to_string(out.path().join(format!("members/{member}.log"))).unwrap());
-        for message in ["finished scheduled compaction", "finished defragmenting", "applied snapshot"] {
+        for message in ["finished scheduled compaction", "finished defragmenting", "applied snapshot", "promote member"] {
             assert!(logs.iter().any(|log| log.contains(message)), "no member logged {message:?}");
         }
         let is_injection = |event| match event {
@@ -186,12 +186,24 @@ mod alone {
             Event::Fault(FaultEvent { stage: FaultStage::Healed { .. }, .. }) => Some(false),
             _ => None,
         };
-        assert_eq!(events(out.path()).filter_map(is_injection).collect_vec(), [true, false].repeat(6));
+        assert_eq!(events(out.path()).filter_map(is_injection).collect_vec(), [true, false].repeat(8));
         let result = read_json(&out.path().join("result.json"));
         let sold = result["faults"].as_array().unwrap().iter().map(|fault| fault["tickets_sold"].as_u64().unwrap()).collect_vec();
         // Cancellations in flight can take the count a little below the share that triggered the fault.
-        assert!(matches!(sold[..], [250..1_000, 3_450..4_200, 4_950..5_700, 6_950..7_700, 8_450..9_200, 9_500..10_000]), "{sold:?}");
+        assert!(
+            matches!(
+                sold[..],
+                [250..1_000, 1_950..2_700, 3_450..4_200, 4_950..5_700, 6_950..7_700, 8_450..9_200, 9_500..10_000, 9_500..10_000]
+            ),
+            "{sold:?}"
+        );
         assert!(result["load"]["cancelled"].as_u64() > Some(0));
+        let purposes: HashSet<_> =
+            events(out.path()).filter_map(|event| if let Event::Invoke(invoke) = event { Some(invoke.purpose) } else { None }).collect();
+        for purpose in [Purpose::SeatMap, Purpose::PastRevenue, Purpose::Background] {
+            assert!(purposes.contains(&purpose), "no request for {purpose:?}");
+        }
+        assert_eq!(find_check(&result, "reads")["evidence"]["ranges_too_old"], 0);
     }
 
     #[test]

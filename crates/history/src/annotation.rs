@@ -80,13 +80,19 @@ pub enum Purpose {
     Renew,
     /// Waiting for a lock until it is granted.
     Acquire,
+    /// Reading which seats are taken, and by whom.
+    SeatMap,
+    /// Reading the revenue as it was at an earlier revision.
+    PastRevenue,
+    /// Any request of a background client. It belongs to no operation of the load.
+    Background,
 }
 
 recorded!(number Purpose {
     0 => Unstated, 1 => Purchase, 2 => Search, 3 => Orders, 4 => Revenue, 5 => Cancel, 6 => RangeCompare, 7 => Seed, 8 => Barrier,
     9 => Housekeeping, 10 => Watcher, 11 => Defragment, 12 => Release, 13 => Settle, 14 => Put, 15 => Range, 16 => Txn, 17 => Update,
     18 => Create, 19 => Delete, 20 => Event, 21 => Get, 22 => List, 23 => Watch, 24 => Lease, 25 => Invalid, 26 => Lock, 27 => Election,
-    28 => Admin, 29 => KeepAlive, 30 => Grant, 31 => Renew, 32 => Acquire,
+    28 => Admin, 29 => KeepAlive, 30 => Grant, 31 => Renew, 32 => Acquire, 33 => SeatMap, 34 => PastRevenue, 35 => Background,
 });
 
 /// An order, recorded before the first request is sent for it.

@@ -6,6 +6,7 @@
 //! to the workload, and `table` lists the workloads.
 
 mod arrivals;
+mod background;
 mod choice;
 mod drive;
 mod generator;
@@ -28,6 +29,7 @@ mod kubernetes;
 mod kv;
 mod shop;
 
+pub use background::BackgroundClients;
 pub use drive::Load;
 // Deprecated: renamed to `LoadGenerator`. A trait cannot have an alias that warns.
 #[doc(hidden)]

@@ -10,7 +10,7 @@ use ticketcd_history::MemberIndex;
 use ticketcd_model::Keyspace;
 
 use super::shop::{Alternatives, OptimisticSettings, ShopSettings, Strategy};
-use super::table::Workload;
+use super::table::{ApiSettings, Workload};
 use super::workload::{WorkloadPlan, WorkloadSettings};
 
 /// The load to send to the cluster: ticket sales by default, or another workload.
@@ -70,6 +70,8 @@ pub struct Load {
     pub quantity_max: u32,
     /// Maximum number of ticket types in an order. The number is sampled uniformly from 1 to this value.
     pub types_max: u32,
+    /// Number of buyers who order for the same users. With more than 1, they compete for those users' purchase lists.
+    pub buyers_per_user: u32,
     /// How buyers choose the member to send a request to.
     pub members: Pinning,
     /// The members that the buyers are spread over, such as `["m1", "m2"]` for one site. By default they use all members. Allowed only
@@ -90,6 +92,9 @@ pub struct Load {
     pub watchers: Watchers,
     /// Compaction and defragmentation during the load.
     pub housekeeping: Housekeeping,
+    /// Clients that run another workload beside the buyers.
+    #[serde(skip_serializing_if = "Background::is_default")]
+    pub background: Background,
     /// Number of connections to each member. Drivers divide them among themselves, but each needs at least one.
     pub channels: u16,
 }
@@ -114,6 +119,7 @@ impl Default for Load {
             mix: Mix::default(),
             quantity_max: 2,
             types_max: 1,
+            buyers_per_user: 1,
             members: Pinning::Pinned,
             only_members: Vec::new(),
             keep_alive: KeepAlive::default(),
@@ -122,8 +128,34 @@ impl Default for Load {
             cancellations: Cancellations::default(),
             watchers: Watchers::default(),
             housekeeping: Housekeeping::default(),
+            background: Background::default(),
             channels: 1,
         }
+    }
+}
+
+/// Clients that run another workload beside the buyers. Their requests are checked, but don't count in the load's figures or objectives.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Background {
+    /// Number of background clients. With 0, there are none.
+    pub clients: u32,
+    /// Mean pause between two operations of a client.
+    pub think: Span,
+    /// The workload to run. It must not use watches, locks or users.
+    pub workload: Workload,
+}
+
+impl Default for Background {
+    fn default() -> Self {
+        let workload = Workload::Api(ApiSettings { watch: 0, ..ApiSettings::default() });
+        Self { clients: 0, think: Span::milliseconds(10), workload }
+    }
+}
+
+impl Background {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
     }
 }
 
@@ -180,6 +212,23 @@ impl Load {
         }
     }
 
+    /// The background clients as a load of their own, which reaches the members as the buyers do. `None` if there are no such clients.
+    pub fn background_load(&self) -> Option<Self> {
+        let Background { clients, think, workload } = &self.background;
+        (*clients > 0).then(|| Self {
+            buyers: *clients,
+            workload: workload.clone(),
+            arrivals: Arrivals::Closed(Closed { think: *think }),
+            duration: self.duration,
+            members: self.members,
+            only_members: self.only_members.clone(),
+            keep_alive: self.keep_alive,
+            timeout: self.timeout,
+            housekeeping: self.housekeeping.clone(),
+            ..Self::default()
+        })
+    }
+
     /// The settings of whichever workload the scenario runs.
     pub fn workload_settings(&self) -> Box<dyn WorkloadSettings + '_> {
         self.workload.settings(self.into())
@@ -210,8 +259,18 @@ impl Load {
 impl<'a> From<&'a Load> for ShopSettings<'a> {
     /// Borrows the keys of `[load]` that configure the shop.
     fn from(load: &'a Load) -> Self {
-        let Load { buyers, strategy, mix, quantity_max, types_max, queries, cancellations, watchers, .. } = load;
-        Self { buyers: *buyers, strategy, mix, quantity_max: *quantity_max, types_max: *types_max, queries, cancellations, watchers }
+        let Load { buyers, buyers_per_user, strategy, mix, quantity_max, types_max, queries, cancellations, watchers, .. } = load;
+        Self {
+            buyers: *buyers,
+            buyers_per_user: *buyers_per_user,
+            strategy,
+            mix,
+            quantity_max: *quantity_max,
+            types_max: *types_max,
+            queries,
+            cancellations,
+            watchers,
+        }
     }
 }
 

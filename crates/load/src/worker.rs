@@ -51,8 +51,12 @@ pub fn call_etcd(client: &mut RecordingClient, purpose: Purpose, request: Reques
 }
 
 /// Records that an operation ends now. The report measures its response time from `due` and its service time from `sent`. Returns
-/// `responded` unchanged, so that `Worker::operate` can end with this call.
+/// `responded` unchanged, so that `Worker::operate` can end with this call. The operations of a background client are not recorded, because
+/// they are not measured.
 pub async fn record_operation_end(client: &RecordingClient, purpose: Purpose, due: Nanos, sent: Nanos, responded: bool) -> bool {
+    if client.is_in_background() {
+        return responded;
+    }
     let sink = client.sink();
     let closed = QueryClosed { worker: client.worker(), purpose, due, sent, done: sink.now(), responded };
     sink.record(Event::QueryClosed(closed)).await;

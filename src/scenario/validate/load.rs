@@ -11,13 +11,14 @@ use ticketcd_load::table::Workload;
 use ticketcd_load::workload::{SizeScope, check_weights};
 use ticketcd_report::numbers::count;
 use ticketcd_shop::shop::purchase::{Strategy, StrategyScope};
-use ticketcd_testbed::testbed::{Backend, CoordinatorSite};
+use ticketcd_testbed::testbed::{Backend, Cluster, CoordinatorSite};
 
 use super::super::Scenario;
 use super::{Checked, Problem, between};
 
 pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checked {
     between("load.buyers", load.buyers, 1, limits::BUYERS_MAX)?;
+    between("load.buyers_per_user", load.buyers_per_user, 1, limits::BUYERS_MAX)?;
     in_flight_min(load)?;
     placement(load, cluster.backend)?;
     span("load.duration", load.duration, limits::SPAN_MAX)?;
@@ -109,13 +110,7 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
     if load.workload == Workload::Shop {
         return Ok(());
     }
-    let (path, cluster) = (format!("load.workload.{}", load.workload.name()), &scenario.cluster);
-    load.workload_settings().check(&path, cluster.txn_operations_max())?;
-    let request_bytes_max = (!cluster.exists()).then(|| cluster.limits().request_bytes as u64);
-    load.workload_settings().check_sizes(&SizeScope { path: &path, clients: load.buyers, request_bytes_max })?;
-    if let Workload::Kv(kv) = &load.workload {
-        kv.check_leases_for("load.workload.kv", load.drivers.map_or(1, u32::from))?;
-    }
+    workload_settings("load.workload", load, &scenario.cluster)?;
     if load.workload_settings().manages_users() && !scenario.cluster.auth {
         let problem =
             Problem::new("load.workload", "this workload adds users and roles, so ticketcd must start the cluster with authentication");
@@ -128,10 +123,23 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
         ("load.mix", load.mix != default.mix),
         ("load.quantity_max", load.quantity_max != default.quantity_max),
         ("load.types_max", load.types_max != default.types_max),
+        ("load.buyers_per_user", load.buyers_per_user != default.buyers_per_user),
     ];
     let Some((path, _)) = of_the_shop.into_iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
     let message = format!("this setting has no effect, because the {} workload does not sell tickets", load.subject());
     Err(Problem::new(path, message).help("remove this setting, or remove load.workload to run the ticket shop"))
+}
+
+/// The settings of a load's workload, which stand in the table with its name below `table`.
+pub(super) fn workload_settings(table: &str, load: &Load, cluster: &Cluster) -> Checked {
+    let path = format!("{table}.{}", load.workload.name());
+    load.workload_settings().check(&path, cluster.txn_operations_max())?;
+    let request_bytes_max = (!cluster.exists()).then(|| cluster.limits().request_bytes as u64);
+    load.workload_settings().check_sizes(&SizeScope { path: &path, clients: load.buyers, request_bytes_max })?;
+    if let Workload::Kv(kv) = &load.workload {
+        kv.check_leases_for(&path, load.drivers.map_or(1, u32::from))?;
+    }
+    Ok(())
 }
 
 /// The settings of a strategy, which stand in the table with its name at `path`.
@@ -164,7 +172,7 @@ fn operations(load: &Load) -> Checked {
     between("load.boards.open_max", watchers.open_max, 1, limits::WATCHERS_MAX)?;
     between("load.boards.streams", watchers.streams.into(), 1, limits::WATCH_STREAMS_MAX.into())?;
     span_or_none("load.boards.progress_every", watchers.progress_every, limits::SPAN_MAX)?;
-    let queried = mix.search + mix.orders + mix.revenue;
+    let queried = mix.search + mix.orders + mix.revenue + mix.past_revenue + mix.seat_map;
     for (path, name, weight, is_set, instead) in [
         ("load.queries", "queries", queried, *queries != Queries::default(), "load.mix.search, load.mix.orders or load.mix.revenue"),
         ("load.cancellations", "cancellations", mix.cancel, *cancellations != Cancellations::default(), "load.mix.cancel"),

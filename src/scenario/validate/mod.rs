@@ -1,5 +1,6 @@
 //! Whether the values of a scenario make sense. The types have been checked; here are ranges, and what must fit together.
 
+mod background;
 mod load;
 mod objectives;
 
@@ -29,6 +30,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     load::workload(scenario)?;
     dataset(&scenario.dataset)?;
     load::load(scenario)?;
+    background::background(scenario)?;
     load::total(scenario)?;
     super::sale::check(scenario)?;
     time_scale(scenario)?;

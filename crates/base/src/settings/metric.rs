@@ -215,12 +215,14 @@ pub enum Unit {
 
 impl Metric {
     /// The operations that are timed, in the order they are listed.
-    pub const OPERATIONS: [Timed; 29] = [
+    pub const OPERATIONS: [Timed; 31] = [
         Timed::All(Purpose::Purchase),
         Timed::SoldPurchase,
         Timed::All(Purpose::Search),
         Timed::All(Purpose::Orders),
         Timed::All(Purpose::Revenue),
+        Timed::All(Purpose::PastRevenue),
+        Timed::All(Purpose::SeatMap),
         Timed::All(Purpose::Cancel),
         Timed::All(Purpose::Watcher),
         Timed::All(Purpose::RangeCompare),

@@ -147,7 +147,7 @@ pub enum ReadMode {
     Serializable,
 }
 
-/// Settings for the queries in `load.mix`: `search`, `orders` and `revenue`.
+/// Settings for the queries in `load.mix`: `search`, `orders`, `revenue`, `past_revenue` and `seat_map`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Queries {
@@ -421,6 +421,10 @@ pub struct Mix {
     pub orders: u32,
     /// Read the revenue for an event type.
     pub revenue: u32,
+    /// Read that revenue as it was at the buyer's last purchase, which is a read of an old revision.
+    pub past_revenue: u32,
+    /// Read all taken seats of a ticket type with their owners, in pages at one revision. There are none unless the strategy sells by seat.
+    pub seat_map: u32,
     /// Write a key in a transaction with a *range* compare. This is unrelated to ticket sales: it exposes a bug in etcd 3.5.0 and 3.5.1
     /// (etcd#13766) that purchases rarely trigger.
     #[serde(rename = "range_guard")]
@@ -434,7 +438,7 @@ pub struct Mix {
 
 impl Default for Mix {
     fn default() -> Self {
-        Self { purchase: 100, search: 0, orders: 0, revenue: 0, range_compare: 0, cancel: 0, watcher: 0 }
+        Self { purchase: 100, search: 0, orders: 0, revenue: 0, past_revenue: 0, seat_map: 0, range_compare: 0, cancel: 0, watcher: 0 }
     }
 }
 

@@ -28,6 +28,7 @@ pub struct RecordingClient {
     balancer: Option<Arc<Balancer>>,
     timeout: Duration,
     read_mode: ReadMode,
+    is_in_background: bool,
     sink: Sink,
     worker: u32,
     sequence: u32,
@@ -46,6 +47,7 @@ impl RecordingClient {
             balancer: None,
             timeout,
             read_mode: ReadMode::Linearizable,
+            is_in_background: false,
             sink,
             worker,
             sequence: 0,
@@ -64,6 +66,15 @@ impl RecordingClient {
         Self { balancer, ..self }
     }
 
+    /// Returns this worker as a background client. All its calls, and those of its forks, are recorded with [`Purpose::Background`].
+    pub fn in_background(self) -> Self {
+        Self { is_in_background: true, ..self }
+    }
+
+    pub fn is_in_background(&self) -> bool {
+        self.is_in_background
+    }
+
     /// Sets the read mode of further [`read`](Self::read)s.
     pub fn set_read_mode(&mut self, read_mode: ReadMode) {
         self.read_mode = read_mode;
@@ -72,7 +83,8 @@ impl RecordingClient {
     /// Another worker with the same clients, member, balancer, timeout and read mode: for calls that run concurrently with this one's.
     #[must_use]
     pub fn fork(&self) -> Self {
-        Self::new(self.clients.clone(), self.member, self.timeout, self.sink.clone()).reading(self.read_mode).through(self.balancer.clone())
+        let fork = Self::new(self.clients.clone(), self.member, self.timeout, self.sink.clone());
+        Self { read_mode: self.read_mode, balancer: self.balancer.clone(), is_in_background: self.is_in_background, ..fork }
     }
 
     /// Makes all further calls as another user with the same password, and without failover. The first such call records the login.
@@ -298,6 +310,7 @@ impl RecordingClient {
 
     async fn record_invoke(&mut self, member: MemberIndex, purpose: Purpose, orders: &[OrderKey], request: &Request) -> CallId {
         let id = CallId { worker: self.worker, sequence: self.sequence + 1 };
+        let purpose = if self.is_in_background { Purpose::Background } else { purpose };
         let invoke = Invoke { id, member, sent: self.sink.now(), purpose, orders: orders.to_vec(), request: request.clone() };
         self.sink.record(Event::Invoke(invoke)).await;
         // The sequence advances only now, so that a call that is dropped while it waits for the recorder leaves no gap.

@@ -8,11 +8,13 @@ mod watch_workload;
 
 use std::any::Any;
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 pub use box_office::{BoxOffice, Wish};
 pub use order_generator::OrderGenerator;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 pub use settings::{ShopSettings, write_dataset};
 use ticketcd_base::settings::streams::stream;
@@ -23,7 +25,7 @@ use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Compare, CompareTarget, Range, Relation, Request, Txn, TxnOp, put, scan};
-use ticketcd_history::{Nanos, OrderKey};
+use ticketcd_history::{Nanos, OrderKey, Revision};
 use ticketcd_shop::dataset::Catalogue;
 // A scenario has the shop's settings directly in `[load]`, so that table needs their types.
 pub use ticketcd_shop::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
@@ -38,6 +40,9 @@ use super::workload::{ActiveWorkload, Opening, SeedError};
 
 /// The number of recent orders that a buyer remembers and may cancel.
 const CANCELLABLE_MAX: usize = 64;
+
+/// How many seats a buyer asks for in each page of a seat map. The Kubernetes API server reads its lists in pages of these sizes.
+const PAGE_SEATS: RangeInclusive<u32> = 500..=10_000;
 
 /// What all the buyers of a shop share.
 pub struct ShopWorkload {
@@ -108,6 +113,8 @@ fn operation_weights(mix: &Mix) -> Weights {
         (Purpose::Search, mix.search),
         (Purpose::Orders, mix.orders),
         (Purpose::Revenue, mix.revenue),
+        (Purpose::PastRevenue, mix.past_revenue),
+        (Purpose::SeatMap, mix.seat_map),
         (Purpose::RangeCompare, mix.range_compare),
         (Purpose::Cancel, mix.cancel),
         (Purpose::Watcher, mix.watcher),
@@ -143,6 +150,15 @@ struct Buyer {
     /// How many orders and cancellations this buyer has placed.
     order_count: u32,
     range_compare_count: u32,
+    last_purchase: Option<LastPurchase>,
+}
+
+/// When a buyer's latest confirmed order was written.
+#[derive(Clone, Copy)]
+struct LastPurchase {
+    revision: Revision,
+    /// After another restore, the cluster may not have that revision.
+    restore_count: u32,
 }
 
 impl Buyer {
@@ -159,6 +175,7 @@ impl Buyer {
             rng: stream(shared.seed, "choices", number),
             order_count: 0,
             range_compare_count: 0,
+            last_purchase: None,
             shared,
         }
     }
@@ -169,7 +186,7 @@ impl Buyer {
         let keys = &shared.shop.keys;
         let orders = &shared.order_generator;
         let purpose = shared.mix.sample(&mut self.rng);
-        let is_query = matches!(purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue);
+        let is_query = matches!(purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue | Purpose::PastRevenue | Purpose::SeatMap);
         self.client.set_read_mode(if is_query { shared.query_reads } else { shared.purchase_reads });
         let sent = self.client.sink().now();
         let responded = match purpose {
@@ -182,6 +199,8 @@ impl Buyer {
                 let event_type = orders.sample_event_type(&mut self.rng).unwrap_or_default();
                 queries::revenue_of(keys, &mut self.client, event_type).await.is_ok()
             }
+            Purpose::PastRevenue => self.read_past_revenue(&shared).await,
+            Purpose::SeatMap => self.read_seat_map(&shared).await,
             Purpose::Watcher => match &shared.watches {
                 Some(watches) => watches.open_random_watch(orders, keys, self.number, self.client.member(), &mut self.rng).await,
                 None => false,
@@ -196,6 +215,26 @@ impl Buyer {
         record_operation_end(&self.client, purpose, due, sent, responded).await
     }
 
+    /// Reads the revenue of a random event type as it was at this buyer's last purchase, or else as it is now. Returns whether it got a
+    /// response.
+    async fn read_past_revenue(&mut self, shared: &ShopWorkload) -> bool {
+        let event_type = shared.order_generator.sample_event_type(&mut self.rng).unwrap_or_default();
+        let revision = match self.last_purchase {
+            Some(purchase) if purchase.restore_count == self.client.sink().restore_count() => purchase.revision,
+            _ => 0,
+        };
+        queries::past_revenue_of(&shared.shop.keys, &mut self.client, event_type, revision).await.is_ok()
+    }
+
+    /// Reads the seat map of a ticket type. Returns whether it got a response.
+    async fn read_seat_map(&mut self, shared: &ShopWorkload) -> bool {
+        // The order is never placed. It only selects an event and a ticket type, so that popular events get more readers.
+        let Some((event, items)) = shared.order_generator.generate_order(&mut self.rng) else { return false };
+        let Some((ticket_type, _quantity)) = items.first() else { return false };
+        let page_seats = self.rng.random_range(PAGE_SEATS) as usize;
+        queries::seat_map(&shared.shop.keys, &mut self.client, event, ticket_type, page_seats).await.is_ok()
+    }
+
     /// Generates an order, buys it with the scenario's strategy, and records its start and its outcome. Returns whether it got a
     /// response.
     async fn purchase(&mut self, shared: &ShopWorkload, due: Nanos) -> bool {
@@ -204,9 +243,13 @@ impl Buyer {
         let key = order.key;
         let sink = self.client.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
+        let restore_count = sink.restore_count();
         let result = shared.shop.buy(&mut self.client, &mut self.state, &order).await;
-        if shared.has_cancellations && matches!(result.outcome, OrderOutcome::Sold { .. }) {
-            self.cancellable.add(order);
+        if let OrderOutcome::Sold { revision } = result.outcome {
+            self.last_purchase = Some(LastPurchase { revision, restore_count });
+            if shared.has_cancellations {
+                self.cancellable.add(order);
+            }
         }
         record_order_end(&self.client, key, result).await
     }

@@ -17,7 +17,9 @@ pub struct OrderGenerator {
     event_popularity: Popularity,
     /// The catalogue's own popularity, which replaces the scenario's.
     event_weights: Option<WeightedIndex<f64>>,
-    buyers: usize,
+    /// Consecutive buyers form a group, which orders for the same users.
+    group_size: usize,
+    groups: usize,
     quantity_max: u32,
     types_max: u32,
 }
@@ -31,31 +33,34 @@ impl OrderGenerator {
     /// Creates a generator for the events and users in `catalogue`. `settings` can be a scenario's `&Load`.
     pub fn new<'a>(settings: impl Into<ShopSettings<'a>>, popularity: PopularitySettings, catalogue: &Catalogue) -> Self {
         let settings = settings.into();
+        let group_size = settings.buyers_per_user.max(1) as usize;
         Self {
             catalogue: catalogue.clone(),
             event_popularity: Popularity::new(popularity, catalogue.ordinary_and_scarce().0.len()),
             event_weights: WeightedIndex::new(&catalogue.weights).ok(),
-            buyers: settings.buyers.max(1) as usize,
+            group_size,
+            groups: (settings.buyers.max(1) as usize).div_ceil(group_size),
             quantity_max: settings.quantity_max.max(1),
             types_max: settings.types_max.max(1),
         }
     }
 
-    /// The first user that a buyer buys for. Buyers share a user only if there are fewer users than buyers.
+    /// The first user that a buyer buys for. Groups of buyers share a user only if there are fewer users than groups.
     pub fn user_of(&self, buyer: u32) -> &str {
         // A dataset always has at least one user.
-        &self.catalogue.users[buyer as usize % self.catalogue.users.len()]
+        &self.catalogue.users[buyer as usize / self.group_size % self.catalogue.users.len()]
     }
 
     /// The user for whom a buyer places its order number `order`, counted from 1.
     ///
-    /// If there are more users than buyers, buyer `b` serves users `b`, `b + buyers`, `b + 2 * buyers` and so on in turn. This keeps
+    /// If there are more users than groups, group `g` serves users `g`, `g + groups`, `g + 2 * groups` and so on in turn. This keeps
     /// each user's list of purchases short, which matters because every purchase rewrites that list.
     pub fn user_of_order(&self, buyer: u32, order: u32) -> &str {
         let turn = (order.max(1) - 1) as usize / ORDERS_PER_TURN;
-        let own_user_count = self.catalogue.users.len().saturating_sub(buyer as usize).div_ceil(self.buyers);
+        let group = buyer as usize / self.group_size;
+        let own_user_count = self.catalogue.users.len().saturating_sub(group).div_ceil(self.groups);
         match turn.checked_rem(own_user_count) {
-            Some(own_index) => &self.catalogue.users[buyer as usize + own_index * self.buyers],
+            Some(own_index) => &self.catalogue.users[group + own_index * self.groups],
             None => self.user_of(buyer),
         }
     }
@@ -185,5 +190,14 @@ mod tests {
         let users = |buyer| [1, 4, 5, 8, 9].map(|order| generator.user_of_order(buyer, order));
         assert_eq!(users(0), ["ann", "ann", "cid", "cid", "ann"]);
         assert_eq!(users(1), ["bob"; 5]);
+    }
+
+    #[test]
+    fn the_buyers_of_a_group_serve_the_same_users() {
+        let load = Load { buyers: 3, buyers_per_user: 2, ..Load::default() };
+        let users = ["ann", "bob", "cid", "dan"].map(str::to_owned).to_vec();
+        let generator = OrderGenerator::new(&load, Dataset::default().popularity, &Catalogue { users, ..Catalogue::default() });
+        let users = |buyer| [1, 5, 9].map(|order| generator.user_of_order(buyer, order));
+        assert_eq!([0, 1, 2].map(users), [["ann", "cid", "ann"], ["ann", "cid", "ann"], ["bob", "dan", "bob"]]);
     }
 }

@@ -12,7 +12,7 @@ use ticketcd_shop::dataset::{self, Catalogue, Dataset, DatasetError, LoadOptions
 use ticketcd_shop::shop::purchase::LISTED_SEATS_MAX;
 use ticketcd_shop::shop::{Shop, StrategyContext};
 
-use super::{Crowds, OrderGenerator, ShopWorkload, Strategy, WatchWorkload};
+use super::{Crowds, OrderGenerator, PAGE_SEATS, ShopWorkload, Strategy, WatchWorkload};
 use crate::worker::Pending;
 use crate::workload::{
     ActiveWorkload, Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, SeedError, Space, Started, WorkloadContext,
@@ -34,6 +34,7 @@ const QUERY_PAGE_BYTES: u64 = 256 << 10;
 #[derive(Clone, Copy)]
 pub struct ShopSettings<'a> {
     pub buyers: u32,
+    pub buyers_per_user: u32,
     pub strategy: &'a Strategy,
     pub mix: &'a Mix,
     pub quantity_max: u32,
@@ -51,6 +52,8 @@ impl ShopSettings<'_> {
             ("search", self.mix.search),
             ("orders", self.mix.orders),
             ("revenue", self.mix.revenue),
+            ("past_revenue", self.mix.past_revenue),
+            ("seat_map", self.mix.seat_map),
             ("range_guard", self.mix.range_compare),
             ("cancel", self.mix.cancel),
             ("board", self.mix.watcher),
@@ -161,8 +164,9 @@ impl WorkloadSettings for ShopSettings<'_> {
         let purchase_keys = tickets.min(u64::from(plan.dataset.users) * dataset.catalogue.events.len() as u64);
         let per_operation = |of_orders: Amount| Amount { per_operation: of_orders.per_operation * orders, ..of_orders };
         let Leases { expiring, renewed } = self.strategy.leases(self.buyers);
-        let query_bytes = if self.mix.revenue > 0 { bytes.min(QUERY_PAGE_BYTES) } else { PURCHASE_BYTES };
-        let listed_seats = if self.seats_per_order() > 0 { tickets.min(LISTED_SEATS_MAX.into()) } else { 0 };
+        let query_bytes = if self.mix.revenue > 0 || self.mix.past_revenue > 0 { bytes.min(QUERY_PAGE_BYTES) } else { PURCHASE_BYTES };
+        let page_seats = if self.mix.seat_map > 0 { LISTED_SEATS_MAX.max(*PAGE_SEATS.end()) } else { LISTED_SEATS_MAX };
+        let listed_seats = if self.seats_per_order() > 0 { tickets.min(page_seats.into()) } else { 0 };
         Ok(Footprint {
             space: self.with_seats(
                 Space {

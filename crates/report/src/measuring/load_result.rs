@@ -11,6 +11,7 @@ use ticketcd_base::settings::types::Pinning;
 use ticketcd_history::annotation::RejectionCause;
 
 use crate::measuring::attempts::AttemptsResult;
+use crate::measuring::background::BackgroundResult;
 use crate::measuring::connections::ConnectionsResult;
 use crate::measuring::drivers::{INTERRUPTED_SHARE_MAX, Interruption};
 use crate::measuring::failure_causes::FailureGroup;
@@ -120,6 +121,9 @@ pub struct LoadResult {
     /// Purchase transactions that were sent again because they had got no response. Each copy counts.
     #[serde(default)]
     pub resent_transactions: u64,
+    /// The requests of the background clients, if there were any. No other figure here includes them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub background: Option<BackgroundResult>,
     /// Orders that their buyers cancelled. They are not subtracted from `sold`.
     #[serde(default)]
     pub cancelled: u64,

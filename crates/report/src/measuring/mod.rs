@@ -15,6 +15,7 @@ macro_rules! variant_table {
 
 pub mod attempts;
 pub mod availability;
+pub mod background;
 pub mod bottleneck;
 pub(crate) mod buyer_names;
 pub(crate) mod calls;

@@ -36,7 +36,7 @@ use crate::measuring::resends::Resends;
 use crate::measuring::resources::Samples;
 use crate::measuring::sale::{self, SaleResult};
 use crate::measuring::spool::Spool;
-use crate::measuring::traffic::Traffic;
+use crate::measuring::traffic::{Origin, Traffic};
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
 
 pub use crate::measuring::load_result::{
@@ -139,7 +139,12 @@ impl Statistics {
         self.deliveries.observe(event, class);
         self.connections.observe(event);
         self.environment_failures.observe(event, &self.timeline);
-        self.count_errors(event);
+        match &step {
+            Some(CallStep::Returned { call, returned }) if call.class.origin == Origin::Background => {
+                self.outcomes.background.get_or_insert_default().count(returned);
+            }
+            _ => self.count_errors(event),
+        }
         self.count_operations(event);
         self.note_run_event(event);
         step

@@ -16,6 +16,8 @@ pub(crate) enum Origin {
     InvalidRequest,
     /// What the load's clients send so that their operations can work, such as lease grants and background renewals.
     Support,
+    /// A request of a background client. It tests etcd, but says nothing about what the load's clients experience.
+    Background,
     /// A compaction or a defragmentation that the scenario asks for.
     Maintenance,
     /// ticketcd writes the initial data.
@@ -34,6 +36,7 @@ impl Origin {
             Purpose::Invalid => Self::InvalidRequest,
             Purpose::Grant | Purpose::Renew | Purpose::Acquire | Purpose::Release => Self::Support,
             Purpose::Housekeeping | Purpose::Defragment => Self::Maintenance,
+            Purpose::Background => Self::Background,
             Purpose::Seed => Self::Setup,
             Purpose::Barrier | Purpose::Settle => Self::ProbeOrCleanUp,
             Purpose::Unstated
@@ -41,6 +44,8 @@ impl Origin {
             | Purpose::Search
             | Purpose::Orders
             | Purpose::Revenue
+            | Purpose::PastRevenue
+            | Purpose::SeatMap
             | Purpose::Cancel
             | Purpose::RangeCompare
             | Purpose::Watcher
@@ -74,7 +79,7 @@ impl Origin {
 
     /// Whether the scenario asks for it. Everything else is ticketcd's own traffic.
     fn is_of_scenario(self) -> bool {
-        matches!(self, Self::Load | Self::InvalidRequest | Self::Support | Self::Maintenance)
+        matches!(self, Self::Load | Self::InvalidRequest | Self::Support | Self::Background | Self::Maintenance)
     }
 }
 

@@ -77,6 +77,7 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push((AFTERWARDS, Vec::from_iter(afterwards.filter(|_| brief_tail.is_none()))));
         let has_held = result.faults.iter().any(|fault| fault.held_seconds.is_some());
         lines.push((if has_held { "Staged" } else { "Resent" }, Vec::from_iter(staged(result))));
+        lines.push(("Background", Vec::from_iter(load.background.map(|background| background.sentence()))));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         lines.push(("Conflicts", Vec::from_iter(sale::conflicts(result))));
         lines.push(("Pinned", Vec::from_iter(sale::pinned(result))));

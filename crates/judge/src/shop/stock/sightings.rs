@@ -65,7 +65,7 @@ impl Sightings {
     }
 
     fn read(&mut self, invoke: &Invoke, found: &RangeResponse) {
-        if matches!(invoke.purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue) {
+        if matches!(invoke.purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue | Purpose::PastRevenue | Purpose::SeatMap) {
             return;
         }
         // Only `ticket:` and `shard:` keys hold stock. Parsing every key that is read would take far longer than this.

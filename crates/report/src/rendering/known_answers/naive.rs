@@ -508,7 +508,7 @@ fn plan_of_everything() -> Plan {
     let operations = iproduct!(0..8_u64, kinds).zip(0_u64..).map(|((round, kind), number)| Operation {
         kind,
         end: if round == 7 && number % 3 == 0 { End::Error } else { End::Served },
-        due: 1_010 + number * 23,
+        due: 1_010 + number * 21,
         queued: number % 5,
         took: 3 + number * 37 % 101,
         member: (number % 7) as u8,

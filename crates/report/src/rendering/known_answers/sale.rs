@@ -4,9 +4,11 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::driver::Paused;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Interrupted};
 use ticketcd_history::fault::{FaultAction, Link, LinkChange, ProcessOperation};
+use ticketcd_history::request::{Response, ResponseBody};
 use ticketcd_history::run_info::MemberInfo;
 use ticketcd_history::{MemberIndex, Nanos};
 
@@ -219,4 +221,27 @@ fn buyers_who_stay_with_a_dead_member_are_pointed_out() {
         let text = summary::render(&result, Screen::plain(400));
         assert_eq!(text.contains("20 operations failed because buyers stayed with a member that was down"), is_said, "{text}");
     }
+}
+
+#[test]
+fn background_requests_change_no_figure_of_the_buyers() {
+    let with = |outcomes: &[CallOutcome]| {
+        let mut history = sale();
+        // The buyers' writes fail for three seconds, whatever the background clients experience.
+        for due in (20..50).map(|tenth| tenth * 100 * MS) {
+            history.order(due, due + 100 * MS, OrderOutcome::Unknown, &[timeout()], true);
+            history.requests(Purpose::Background, &[], due, due + 100 * MS, outcomes);
+        }
+        history.into_run()
+    };
+    let written = CallOutcome::Ok(Response { revision: 2, body: ResponseBody::Put { prev_kv: None }, member_id: 0, raft_term: 0 });
+    let alone = with(&[]).report.result;
+    let mut beside = with(&[written, refusal()]);
+    assert_says(&beside, &["60 requests from other clients (30 failed)"]);
+    let beside = &mut beside.report.result;
+    assert!(beside.load.background.take().is_some());
+    assert!(alone.availability.is_some());
+    assert_eq!(beside.load, alone.load);
+    assert_eq!(beside.availability, alone.availability);
+    assert_eq!(beside.latency, alone.latency);
 }

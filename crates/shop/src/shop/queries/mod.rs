@@ -4,13 +4,15 @@ pub mod names;
 pub mod orders;
 pub mod revenue;
 pub mod search;
+pub mod seat_map;
 mod snapshot;
 pub mod stock;
 
 pub use names::Named;
 pub use orders::{Account, AccountEvent, account_of, orders_of};
-pub use revenue::{Revenue, Revenues, revenue_of, revenue_of_all};
+pub use revenue::{Revenue, Revenues, past_revenue_of, revenue_of, revenue_of_all};
 pub use search::{Found, FoundEvent, Search, event_of, events_of, search};
+pub use seat_map::{SeatMap, seat_map};
 pub use snapshot::{PAGE_KEYS_MAX, QUERY_BYTES_MAX};
 pub use stock::TicketStock;
 

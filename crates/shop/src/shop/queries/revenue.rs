@@ -37,7 +37,20 @@ pub struct Revenues {
 /// # Errors
 /// When etcd does not respond, or a value cannot be read.
 pub async fn revenue_of(keys: &Keyspace, caller: &mut RecordingClient, kind: &str) -> Result<Revenue, QueryError> {
-    let revenues = revenue_of_all(keys, caller, &[kind.to_owned()]).await?;
+    read_one(Snapshot::new(keys, caller, Purpose::Revenue), kind).await
+}
+
+/// The same as it was at `revision`. If that is 0 or has been compacted, it is the latest revenue, as the result's revision shows.
+///
+/// # Errors
+/// As for [`revenue_of`].
+pub async fn past_revenue_of(keys: &Keyspace, caller: &mut RecordingClient, kind: &str, revision: Revision) -> Result<Revenue, QueryError> {
+    read_one(Snapshot::new(keys, caller, Purpose::PastRevenue).at(revision), kind).await
+}
+
+async fn read_one(mut snapshot: Snapshot<'_>, kind: &str) -> Result<Revenue, QueryError> {
+    let index = [get(snapshot.keys.search_type(kind))];
+    let revenues = at_one_revision!(snapshot, read_at(&mut snapshot, &index))?;
     Ok(revenues.types.get(kind).copied().unwrap_or(Revenue { revision: revenues.revision, ..Revenue::default() }))
 }
 

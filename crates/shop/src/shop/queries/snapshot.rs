@@ -16,7 +16,7 @@ use ticketcd_model::Keyspace;
 
 use super::QueryError;
 
-/// Keys in one response, at most.
+/// Keys in one response, at most, unless the query chooses the size of its pages.
 pub const PAGE_KEYS_MAX: usize = 512;
 /// Keys in the first response, before it is known how long the values are.
 const FIRST_PAGE_KEYS: usize = 128;
@@ -40,6 +40,8 @@ pub struct Snapshot<'caller> {
     pub revision: Revision,
     beginnings: u32,
     page_keys: usize,
+    /// Whether `page_keys` follows the length of the values.
+    adapts_pages: bool,
 }
 
 /// Makes the reads of a query at one revision, which the first of them fixes. It begins again at a new one when that was compacted away on
@@ -59,7 +61,17 @@ pub(super) use at_one_revision;
 impl<'caller> Snapshot<'caller> {
     /// A snapshot that the first read fixes.
     pub fn new(keys: &'caller Keyspace, caller: &'caller mut RecordingClient, purpose: Purpose) -> Self {
-        Self { keys, caller, purpose, revision: 0, beginnings: 1, page_keys: FIRST_PAGE_KEYS }
+        Self { keys, caller, purpose, revision: 0, beginnings: 1, page_keys: FIRST_PAGE_KEYS, adapts_pages: true }
+    }
+
+    /// Reads at an earlier revision. If that has been compacted, the query begins again at the latest one.
+    pub fn at(self, revision: Revision) -> Self {
+        Self { revision, ..self }
+    }
+
+    /// Asks for this many keys at a time. Use it only for values that are known to be short.
+    pub fn in_pages_of(self, page_keys: usize) -> Self {
+        Self { page_keys, adapts_pages: false, ..self }
     }
 
     /// Whether the query that failed is to begin again: see `at_one_revision`.
@@ -105,7 +117,9 @@ impl<'caller> Snapshot<'caller> {
             if total_bytes > QUERY_BYTES_MAX {
                 return Err(QueryError::TooLarge);
             }
-            self.page_keys = next_page(self.page_keys, keys, bytes);
+            if self.adapts_pages {
+                self.page_keys = next_page(self.page_keys, keys, bytes);
+            }
         }
         found.sort_unstable_by(|left: &KeyValue, right| left.key.cmp(&right.key));
         Ok(found)
