@@ -1,11 +1,15 @@
-//! Generates the contents of `src/pb.rs` from the files in `proto/`.
+//! Generates the contents of `src/pb.rs`, and the descriptors for `src/reflection.rs`, from the files in `proto/`.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use prost_types::field_descriptor_proto::Type;
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet};
+
+/// The services whose calls ticketcd records. Only they need typed messages.
+const RECORDED_SERVICES: [&str; 5] = ["KV", "Watch", "Lease", "Lock", "Election"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");
@@ -15,9 +19,39 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Decoding `Bytes` copies nothing. Requests keep `Vec<u8>`, which is cheaper to create and to encode.
     config.bytes([".mvccpb.KeyValue"]);
     config.skip_debug(["."]).include_file("messages.rs");
-    let files = config.load_fds(&["v3lock.proto", "v3election.proto"], &["proto"])?;
-    std::fs::write(PathBuf::from(std::env::var("OUT_DIR")?).join("schema.rs"), schema(&files)?)?;
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    config.file_descriptor_set_path(out.join("descriptors.bin"));
+    let mut files = config.load_fds(&["v3lock.proto", "v3election.proto"], &["proto"])?;
+    keep_recorded(&mut files);
+    std::fs::write(out.join("schema.rs"), schema(&files)?)?;
     Ok(config.compile_fds(files)?)
+}
+
+/// Removes the methods that ticketcd does not record, and the types that only they use.
+fn keep_recorded(files: &mut FileDescriptorSet) {
+    let mut pending = Vec::new();
+    for file in &mut files.file {
+        file.service.retain(|service| RECORDED_SERVICES.contains(&service.name()));
+        for service in &mut file.service {
+            service.method.retain(|method| method.name() != "Observe");
+            let types = service.method.iter().flat_map(|method| [method.input_type(), method.output_type()]);
+            pending.extend(types.map(|name| without_package(name).to_owned()));
+        }
+    }
+    let mut used = BTreeSet::new();
+    while let Some(name) = pending.pop() {
+        let message = files.file.iter().flat_map(|file| &file.message_type).find(|message| message.name() == name);
+        if used.insert(name) {
+            pending.extend(message.iter().flat_map(|message| &message.field).map(|field| without_package(field.type_name()).to_owned()));
+        }
+    }
+    for file in &mut files.file {
+        file.message_type.retain(|message| used.contains(message.name()));
+        file.enum_type.retain(|declared| used.contains(declared.name()));
+        // It refers to the types by their positions.
+        file.source_code_info = None;
+    }
+    files.file.retain(|file| !file.message_type.is_empty());
 }
 
 /// The source code of the enum `Method`, the table `METHODS`, and a list of fields for each message.

@@ -99,6 +99,8 @@ pub(super) struct State {
     reading: Option<(MemberIndex, u64)>,
     /// The connections of the load that are open, and all that are to be opened.
     connections: (u64, u64),
+    /// How many generated requests there have been. They follow the audit.
+    generated: u64,
 }
 
 impl State {
@@ -144,6 +146,7 @@ impl State {
                 return Some((*until, format!("{who} was frozen for {}", duration(until - from))));
             }
             Event::Return(_) => self.responses += 1,
+            Event::Probe(attempt) if attempt.generated.is_some() => self.generated += 1,
             Event::DriverLost(lost) => {
                 return Some((lost.at, format!("driver {} was lost: {}", lost.driver.name(), lost.cause.in_words())));
             }
@@ -161,7 +164,7 @@ impl State {
                     if !expected {
                         return Some((member.at, format!("{} exited unexpectedly: {}", member.member.name(), exit.in_words())));
                     }
-                    if self.phase == Some(Phase::Audit) {
+                    if self.phase == Some(Phase::Audit) && self.generated == 0 {
                         self.audit = AuditStep::Stopping;
                     }
                 } else if self.phase == Some(Phase::Audit) && self.audit == AuditStep::Stopping {
@@ -243,6 +246,9 @@ impl State {
         }
         if let Some(opened) = self.unfinished_connections() {
             return vec![format!("connecting: {opened} are open")];
+        }
+        if self.generated > 0 {
+            return vec![format!("sending generated requests: {} so far", numbers::count(self.generated))];
         }
         let activity = self.activity();
         if self.before.is_empty() && self.counted.is_empty() {
@@ -333,7 +339,9 @@ mod tests {
     use ticketcd_history::Blob;
     use ticketcd_history::annotation::{OrderClosed, OrderPlaced};
     use ticketcd_history::event::{MemberSample, MemberStatus, PhaseBegan};
+    use ticketcd_history::generated::{Effect, GeneratedRequest, Reply, Validity};
     use ticketcd_history::member::{MemberEvent, ProcessExit};
+    use ticketcd_history::probe::ProbeAttempt;
 
     use super::*;
 
@@ -394,6 +402,26 @@ mod tests {
         assert_eq!(after(&responded), Some(MemberState::Down));
         assert_eq!(after(&started(0)), Some(MemberState::Down));
         assert_eq!(after(&responded), Some(MemberState::Leads));
+    }
+
+    #[test]
+    fn generated_requests_are_counted_and_their_restart_announces_no_audit() {
+        let mut state = State::default();
+        phase(&mut state, Phase::Audit, 20);
+        let request = GeneratedRequest {
+            text: "Status {}".to_owned(),
+            validity: Validity::Valid,
+            reply: Reply::Succeeded,
+            effect: Effect::Consistent,
+            known_bug: None,
+        };
+        let generated = Some(Box::new(request));
+        state.observe(
+            &Event::Probe(ProbeAttempt { member: MemberIndex(0), at: 21, probe: "Status".to_owned(), failure: None, generated }),
+            None,
+        );
+        assert_eq!([exited(0), started(0)].map(|event| state.observe(&event, None)), [None, None]);
+        assert_eq!(state.describe(0.0), ["sending generated requests: 1 so far"]);
     }
 
     #[test]

@@ -56,6 +56,8 @@ impl Totals {
     pub(super) fn observe(&mut self, event: &Event) {
         match event {
             Event::Phase(began) if began.phase != Phase::Recovery => self.phase = Some((began.phase, began.at)),
+            // The audit is over.
+            Event::Probe(attempt) if attempt.generated.is_some() => self.phase = None,
             Event::Invoke(Invoke { purpose: Purpose::Seed, request: Request::Put(_), .. }) => self.keys_sent += 1,
             Event::Invoke(Invoke { purpose: Purpose::Seed, request: Request::Txn(txn), .. }) => {
                 self.keys_sent += txn.success.iter().filter(|operation| matches!(operation, TxnOp::Put(_))).count() as u64;

@@ -13,7 +13,7 @@ use super::disruptions::DisruptionWatch;
 use super::phases::run_phases;
 use super::setup::{LoadOrigin, RunError, Setup};
 use super::visit::Visit;
-use super::{interrupt, readers};
+use super::{generated, interrupt, readers};
 use crate::live::Progress;
 use crate::tasks::{blocking, spawn};
 
@@ -97,13 +97,18 @@ async fn run_on_testbed(
     let drivers = start_drivers(setup, links.queues, sink).await?;
     let context = start_testbed(setup, control, sink.clone(), drivers, links.stop).await?;
     let mut guarding = visit.protect(&context).await?;
-    let outcome = tokio::select! {
+    let mut outcome = tokio::select! {
         outcome = run_phases(&context, links.outcomes) => outcome,
         // Nothing brings that member back, so no drain or audit would succeed.
         (member, container) = context.testbed.await_removed_container() => Err(setup.site.explain_removal(member, container)),
     };
     guarding.shutdown().await;
-    context.stop().await;
+    let generated = if outcome.is_ok() { generated::plan(&context) } else { None };
+    let testbed = context.stop_observing().await;
+    if let Some(plan) = generated {
+        outcome = Box::pin(generated::send(&plan, &testbed, sink, &setup.interrupted)).await;
+    }
+    testbed.stop().await;
     outcome
 }
 

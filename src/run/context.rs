@@ -392,7 +392,16 @@ impl RunContext<'_> {
         }
     }
 
-    pub(super) async fn stop(self) {
+    /// The version of etcd that each member runs. A fault may have replaced the releases that the members started with.
+    pub(super) fn versions(&self) -> Vec<String> {
+        let view = self.sampler.view().borrow().clone();
+        let reported = |member| Some(view.member(member)?.status.as_ref()?.version()?.to_owned());
+        let started = self.testbed.members().zip(self.setup.prepared.versions());
+        started.map(|(member, version)| reported(member).unwrap_or_else(|| version.to_string())).collect()
+    }
+
+    /// Ends the tasks that observe the testbed, and returns it.
+    pub(super) async fn stop_observing(self) -> Arc<Testbed> {
         self.close_watches(0, Duration::ZERO).await;
         self.collectors.stop().await;
         self.sampler.stop().await;
@@ -400,6 +409,6 @@ impl RunContext<'_> {
         self.host.abort();
         // The task was aborted, so an error is expected.
         let _ = self.host.await;
-        self.testbed.stop().await;
+        self.testbed
     }
 }

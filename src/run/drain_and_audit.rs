@@ -134,12 +134,7 @@ async fn probe(context: &RunContext<'_>) {
     // The probe compacts as little as possible, so that the audit still has the history to compare.
     let maintainer = context.maintainer();
     let compact_at = maintainer.await_collected(maintainer.collected.compacted().max(1) + 1).await;
-    // A fault may have replaced the releases that the members started with.
-    let view = context.sampler.view().borrow().clone();
-    let reported = |member| Some(view.member(member)?.status.as_ref()?.version()?.to_owned());
-    let started = context.testbed.members().zip(context.setup.prepared.versions());
-    let versions = started.map(|(member, version)| reported(member).unwrap_or_else(|| version.to_string())).collect_vec();
-    prober(context.setup, context.direct.clone(), &context.sink).probe_all(compact_at, &versions, is_stopped).await;
+    prober(context.setup, context.direct.clone(), &context.sink).probe_all(compact_at, &context.versions(), is_stopped).await;
 }
 
 /// In a run that rehearses the recovery from NOSPACE, recovers from an alarm that came too late for the step, because the drain has to

@@ -14,6 +14,7 @@ mod disruptions;
 mod drain_and_audit;
 mod dry_run;
 mod exec;
+mod generated;
 mod guard;
 mod headroom;
 mod host;

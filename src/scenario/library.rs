@@ -55,7 +55,15 @@ pub const CANARIES: &[Embedded] = embed!(
         "defrag-dir-sync",
         "22340",
         "22376",
-        "13871"
+        "13871",
+        "9173",
+        "ignore-value",
+        "long-name",
+        "alarm-action",
+        "alarm-type",
+        "13554",
+        "update-replayed",
+        "21845"
     ]
 );
 
@@ -78,6 +86,7 @@ const REST_OF_SUITE: &[Embedded] = embed!(
         "votes",
         "wal-cut",
         "auth",
+        "requests",
         "coordination",
         "watches",
         "recovery",

@@ -17,6 +17,8 @@ const DRAIN_SECONDS: f64 = 5.0;
 /// How fast the initial keys are written on a slow machine.
 const KEYS_PER_SECOND: f64 = 20_000.0;
 const BYTES_PER_SECOND: f64 = 20.0 * MIB;
+/// The cluster's state is read after each of them.
+const GENERATED_REQUESTS_PER_SECOND: f64 = 150.0;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RunTime {
@@ -45,7 +47,9 @@ impl Scenario {
         let (length, calibrates) = (load.warm_up.0 + duration, load.arrivals.has_share());
         let seeding = space.keys.initial / KEYS_PER_SECOND + space.bytes.initial / BYTES_PER_SECOND;
         let finishing = self.volume(rate, length).finishing_time();
-        let planned = START_SECONDS + seeding + seconds_if(calibrates, CALIBRATION_SECONDS) + (length + finishing).as_secs_f64();
+        let generating = f64::from(self.cluster.generated_requests.unwrap_or(0)) / GENERATED_REQUESTS_PER_SECOND;
+        let planned =
+            START_SECONDS + seeding + generating + seconds_if(calibrates, CALIBRATION_SECONDS) + (length + finishing).as_secs_f64();
         // For these loads the duration is only an upper limit.
         let unused = seconds_if(load.ends_with_faults || load.arrivals.is_search(), duration.as_secs_f64() / 2.0);
         let drain = DRAIN_SECONDS + 2.0 * self.cluster.effective_election_timeout().0.as_secs_f64();

@@ -1,6 +1,7 @@
 //! The suite of `ticketcd verify`: ordinary scenarios, adapted to the etcd and the testbed that they run on.
 
 use itertools::Itertools as _;
+use ticketcd_client::etcd::generated::has_rules_for;
 use ticketcd_history::driver::DRIVERS_MAX;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, serious_bugs};
@@ -35,6 +36,8 @@ const CHEAP_PASSWORDS: &str = "--bcrypt-cost=4";
 /// The minimum for a run that is not written for the suite, and so has none of its own.
 const OPERATIONS_MIN: u32 = 500;
 
+const NO_RULES: &str = "No requests were generated from etcd's schema, because that needs a good release of etcd 3.5 or later.";
+
 /// What a suite runs on.
 pub struct Target<'verify> {
     pub capabilities: Capabilities,
@@ -49,9 +52,10 @@ pub fn short_name(scenario: &Scenario) -> &str {
     scenario.name.strip_prefix(SUITE_PREFIX).unwrap_or(&scenario.name)
 }
 
-/// Whether a run gets a seeded configuration and the availability probes. A canary needs the exact conditions of its bug.
+/// Whether a run gets a seeded configuration and the availability probes. A canary needs the exact conditions of its bug, and
+/// generated requests set up their own users.
 pub fn is_varied(scenario: &Scenario) -> bool {
-    scenario.canary.is_none() && !scenario.verify.alone && !scenario.verify.in_background
+    scenario.canary.is_none() && scenario.cluster.generated_requests.is_none() && !scenario.verify.alone && !scenario.verify.in_background
 }
 
 /// The names of the scenarios that are written for these kinds of cluster, in the order of the suite.
@@ -76,9 +80,10 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     }
     let is_local = scenario.cluster.backend == Backend::Local;
     // The checks of Raft follow one log, which a restore replaces. A run in the background must not depend on this busy process for its
-    // heartbeats.
+    // heartbeats. Generated requests add voters, which those checks would not know of.
     let restores = scenario.faults.iter().any(|fault| fault.inject.restores());
-    scenario.cluster.record_protocol = is_local && !restores && !scenario.verify.in_background;
+    scenario.cluster.record_protocol =
+        is_local && !restores && !scenario.verify.in_background && scenario.cluster.generated_requests.is_none();
     // A number beyond the limit stays, so that it is refused.
     if let Some(drivers @ ..=DRIVERS_MAX) = scenario.load.drivers {
         // Drivers cannot follow a restore, and the wait for their clocks would change the timing that a canary's bug needs.
@@ -114,6 +119,11 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
         notes.push(format!("The canaries that need their own {flag} were skipped."));
         false
     });
+    if target.etcd.release().is_some_and(|release| !has_rules_for(release)) {
+        let count = scenarios.len();
+        scenarios.retain(|scenario| scenario.cluster.generated_requests.is_none());
+        notes.extend((scenarios.len() < count).then(|| NO_RULES.to_owned()));
+    }
     let mut unavailable = Vec::new();
     for scenario in scenarios.iter_mut() {
         // Whether a cluster can be restored depends on the settings of each run.
@@ -246,8 +256,8 @@ mod tests {
         assert_eq!(with(|scenario| scenario.verify.alone), "rush backlog");
         assert_eq!(with(|scenario| scenario.verify.in_background), "timers");
         assert_eq!(with(|scenario| scenario.verify.any_size), "sale api power-loss restart locks coordination");
-        assert_eq!(with(|scenario| scenario.verify.needed == Needed::Always), "kubernetes sale api locks");
-        assert_eq!(whole.iter().filter(|scenario| scenario.verify.needed == Needed::IfAffected).count(), 9);
+        assert_eq!(with(|scenario| scenario.verify.needed == Needed::Always), "kubernetes sale api locks requests");
+        assert_eq!(whole.iter().filter(|scenario| scenario.verify.needed == Needed::IfAffected).count(), 17);
         let anywhere = loaded(&[RunsOn::Any]);
         assert_eq!(anywhere.iter().map(short_name).join(" "), "sale api api-faults power-loss restart locks crashes votes wal-cut");
         assert_eq!(names(&[RunsOn::CompatibleStore]).unwrap(), ["verify-kubernetes"]);
@@ -308,6 +318,16 @@ mod tests {
             adapted(version, local::CAPABILITIES).0.iter().any(is_set)
         };
         assert_eq!(["3.5.37", "3.6.18", "3.7.5"].map(reads_old), [false, false, true]);
+    }
+
+    #[test]
+    fn requests_are_generated_only_for_local_members_of_a_good_release() {
+        assert!(loaded(&[RunsOn::Any, RunsOn::CompatibleStore]).iter().all(|scenario| scenario.cluster.generated_requests.is_none()));
+        for (version, generates) in [("3.5.1", false), ("3.5.37", true), ("3.7.5", true)] {
+            let (scenarios, notes) = whole_suite(version, &[], true);
+            assert_eq!(scenarios.iter().any(|scenario| short_name(scenario) == "requests"), generates, "{version}");
+            assert_eq!(notes.contains(&NO_RULES.to_owned()), !generates, "{version}");
+        }
     }
 
     #[test]

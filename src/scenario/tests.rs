@@ -87,6 +87,13 @@ fn what_makes_no_sense_is_refused_at_its_key() {
         ("canary = { defect = \"etcd#18089\", anomalies = [\"stale_read\"] }", "canary.anomalies.0"),
         ("load.arrivals.search = {}\nobjective = [{ metric = \"conflict_share\", below = \"1%\" }]", "objective.0.metric"),
         ("cluster.members = 8", "cluster.members"),
+        ("cluster.generated_requests = 0", "cluster.generated_requests"),
+        ("cluster = { generated_requests = 1, backend = \"docker\" }", "cluster.generated_requests"),
+        ("cluster = { generated_requests = 1, snapshot = \"backup.db\" }", "cluster.generated_requests"),
+        (
+            "cluster = { generated_requests = 1, backend = \"external\", external.endpoints = [\"127.0.0.1:1\"] }",
+            "cluster.generated_requests",
+        ),
         ("cluster.election_timeout = \"200ms\"", "cluster.election_timeout"),
         ("cluster.flags = [\"--data-dir=/\"]", "cluster.flags.0"),
         ("cluster.etcd = \" \"", "cluster.etcd"),

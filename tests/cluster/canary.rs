@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::ticketcd;
+use crate::support::{newest_of_line, ticketcd};
 
 /// The exit code, and the only bug of the result.
 fn canary(bug: &str, arguments: &[&str]) -> (Option<i32>, Value) {
@@ -41,6 +41,23 @@ fn a_bug_is_not_shown_on_the_default_release_and_the_run_leaves_the_files_of_a_s
 fn an_open_bug_is_shown_on_the_default_release_and_does_not_fail() {
     let (code, bug) = canary("etcd#22376", &[]);
     assert_eq!((code, &bug["outcome"], &bug["is_open_in_line"]), (Some(0), &"shown".into(), &true.into()), "{bug:#}");
+}
+
+#[test]
+fn generated_requests_show_the_open_bugs_that_they_otherwise_avoid() {
+    for name in ["etcd#9173", "etcd/ignore-value", "etcd/long-name", "etcd/alarm-action", "etcd#21845"] {
+        let (code, bug) = canary(name, &[]);
+        assert_eq!((code, &bug["outcome"]), (Some(0), &"shown".into()), "{bug:#}");
+    }
+}
+
+#[test]
+#[ignore = "extended"]
+fn generated_requests_show_a_bug_only_in_the_lines_that_have_it() {
+    for (name, with, without) in [("etcd#13554", 5, 7), ("etcd/alarm-type", 5, 7), ("etcd/update-replayed", 7, 5)] {
+        let outcome = |minor| canary(name, &["--etcd", newest_of_line(minor).path.to_str().unwrap()]).1["outcome"].clone();
+        assert_eq!([with, without].map(outcome), ["shown", "not_shown"], "{name}");
+    }
 }
 
 #[test]

@@ -133,13 +133,10 @@ fn an_operation_that_never_happens_makes_the_run_invalid() {
 #[test]
 #[ignore = "extended"]
 fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
-    // The default etcd may be 3.5, which is spared the invalid requests.
-    let newest = newest_of_line(7);
-    let etcd = format!("cluster.etcd={}", newest.path.display());
     let directory = tempfile::tempdir().unwrap();
     let flags = r#"cluster.flags=["--enable-grpc-gateway=true","--max-request-bytes=5000000","--max-txn-ops=1000000","--bcrypt-cost=4"]"#;
     let switches = ["tls", "auth", "jwt", "grows", "check_availability", "record_protocol"].map(|key| format!("cluster.{key}=true"));
-    let settings: Vec<&str> = switches.iter().map(String::as_str).chain([etcd.as_str(), flags]).collect();
+    let settings: Vec<&str> = switches.iter().map(String::as_str).chain([flags]).collect();
     // etcd splits the flag for its tokens at these characters.
     let scratch = directory.path().join("a=b,c");
     fs::create_dir(&scratch).unwrap();
@@ -165,7 +162,7 @@ fn a_member_that_is_told_to_compact_slowly_is_not_accused() {
     assert_eq!(find_check(&result, "availability")["evidence"]["failed_attempts"], 0);
 }
 
-/// etcd 3.4 responds to alarm requests without a header, and an invalid request would crash it.
+/// etcd 3.4 responds to alarm requests without a header.
 #[test]
 fn an_old_release_is_not_accused_of_being_unavailable() {
     let old = newest_of_line(4);

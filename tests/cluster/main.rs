@@ -35,6 +35,7 @@ mod fault_disks;
 mod fault_members;
 mod fixtures;
 mod foreign_keys;
+mod generated_requests;
 mod generated_sales;
 mod grade;
 mod guest;

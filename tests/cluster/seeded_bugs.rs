@@ -177,11 +177,25 @@ fn a_valid_request_that_always_fails_is_detected() {
     assert!(explanation.contains("UserGet failed through m1") && explanation.contains("user name not found"), "{explanation}");
 }
 
+/// The requests end at the first anomaly, so their number only limits a run that finds none.
+const GENERATED: [&str; 3] = ["cluster.members=1", "cluster.flags=['--bcrypt-cost=4']", "cluster.generated_requests=20000"];
+
 #[test]
 fn a_member_that_an_invalid_request_crashes_is_detected() {
-    let settings = ["cluster.members=1", "cluster.check_availability=true"];
-    let explanation = explanation("sort-target-panics", Until::Operations(50), &settings, "logs", "panic");
-    assert!(explanation.contains("unknown sort target"), "{explanation}");
+    let explanation = explanation("sort-target-panics", Until::Operations(50), &GENERATED, "logs", "panic");
+    assert!(explanation.contains("unknown sort target") && explanation.contains("This followed Range {"), "{explanation}");
+}
+
+#[test]
+fn generated_requests_detect_a_wrong_reply_and_a_wrong_effect() {
+    for (bug, kind, method) in [
+        ("lease-revoke-not-found-swallowed", "invalid_request_accepted", "LeaseRevoke"),
+        ("put-false-key-not-found", "valid_request_rejected", "Put"),
+        ("put-lease-dropped", "wrong_effect", "Put"),
+    ] {
+        let explanation = explanation(bug, Until::Operations(50), &GENERATED, "availability", kind);
+        assert!(explanation.contains(&format!("{method} {{")), "{bug}: {explanation}");
+    }
 }
 
 #[test]

@@ -185,7 +185,7 @@ const EXITS: &[CheckName] = &[Logs, Recovery];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_BUGS: [KnownBug; 49] = [
+pub const KNOWN_BUGS: [KnownBug; 58] = [
     bug("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
@@ -403,6 +403,50 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
     // `checkRange` of etcdserver/txn/range.go.
     bug("etcd#13871", "a transaction that reads a negative revision fails as compacted", &[Errors], &[])
         .recognised_by("negative_revision_rejected"),
+    // `MemberUpdate` of etcdserver/api/v3rpc/member.go; see docs/findings/member-update-destroys-cluster.md.
+    bug("etcd#9173", "a MemberUpdate without valid peer URLs makes the other members panic, and again at every restart", &[Logs], &[])
+        .needing(&[SeveralMembers])
+        .recognised_by("peer_urls_unchecked")
+        .leaving(FollowOnFailures::MemberDown),
+    // `put` of etcdserver/txn/put.go; see docs/findings/ignore-value-destroys-cluster.md.
+    bug(
+        "etcd/ignore-value",
+        "a transaction that deletes a key and puts it with `ignore_value` makes every member panic, and again at every restart",
+        &[Logs],
+        &[],
+    )
+    .recognised_by("ignored_value_deleted")
+    .leaving(FollowOnFailures::MemberDown),
+    // `UserAdd` and `RoleAdd` of auth/store.go; see docs/findings/long-name-destroys-cluster.md.
+    bug("etcd/long-name", "a user or role with a name above 32 KiB makes every member exit, and again at every restart", &[Logs], &[])
+        .recognised_by("name_too_long")
+        .leaving(FollowOnFailures::MemberDown),
+    // `Alarm` of etcdserver/apply/backend.go; see docs/findings/alarm-action-crashes-member.md.
+    bug("etcd/alarm-action", "a member panics on an Alarm request with an undefined action", &[Logs], &[])
+        .recognised_by("undefined_alarm_action")
+        .leaving(FollowOnFailures::MemberDown),
+    // `Alarm` of etcdserver/apply.go; see docs/findings/alarm-type-destroys-cluster.md.
+    bug("etcd/alarm-type", "an alarm of an undefined type makes every member panic", &[Logs], &[(6, 0)])
+        .recognised_by("undefined_alarm_type")
+        .leaving(FollowOnFailures::MemberDown),
+    // The same function; see docs/findings/second-alarm-lifts-the-first.md.
+    bug("etcd/mixed-alarms", "raising or disarming an alarm of one type lifts the block of the other type", &[Availability], &[(6, 0)])
+        .without_canary("it takes a write after the alarms to show it"),
+    // `ValidateConfigurationChange` of etcdserver/api/membership/cluster.go; see docs/findings/rejected-update-applied-at-restart.md.
+    bug("etcd/update-replayed", "a member that restarts applies a MemberUpdate that was rejected", &[Availability], &[])
+        .since(&[(7, 0)])
+        .needing(&[SeveralMembers]),
+    // See docs/findings/sort-target-crashes-member.md.
+    bug("etcd#13554", "a member panics on a range request with an undefined sort target", &[Logs], &[(6, 0)])
+        .recognised_by("undefined_sort_target")
+        .leaving(FollowOnFailures::MemberDown),
+    // `RoleGrantPermission` of auth/store.go; see docs/findings/reduced-permission-stays.md.
+    bug(
+        "etcd#21845",
+        "a role keeps a permission that a grant should replace, if it has another one with the same key",
+        &[Availability],
+        &[],
+    ),
     // `rangeStream` of etcdserver/v3_server.go pins only revision 0; see docs/findings/range-stream-negative-revision.md.
     bug("etcd/stream-unpinned", "a RangeStream with a negative revision reads each chunk at another revision", &[Reads], &[])
         .since(&[(7, 0)])

@@ -30,6 +30,7 @@ pub mod event;
 pub mod fault;
 pub mod fault_lines;
 mod frame;
+pub mod generated;
 pub mod ids;
 pub mod impact;
 pub mod integrity;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::coding::recorded;
+use crate::generated::GeneratedRequest;
 use crate::{MemberIndex, Nanos};
 
 /// How often a probe is attempted before it counts as failing.
@@ -22,9 +23,12 @@ pub struct ProbeAttempt {
     pub probe: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<ProbeFailure>>,
+    /// Set if the probe is a single generated request. It is then named after its method, and is sent only once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generated: Option<Box<GeneratedRequest>>,
 }
 
-recorded!(ProbeAttempt { member, at, probe; failure });
+recorded!(ProbeAttempt { member, at, probe; failure, generated });
 
 /// The request at which an attempt failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

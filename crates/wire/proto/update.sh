@@ -1,6 +1,6 @@
 #!/bin/sh
 # Extracts the .proto files in this folder from a release of etcd: ./update.sh v3.7.5 (needs Go).
-# It keeps the services that ticketcd records, and drops comments and options, which would need a thousand lines of imports.
+# It drops comments and options, which would need a thousand lines of imports.
 set -eu
 cd "$(dirname "$0")"
 release=$1
@@ -8,8 +8,8 @@ module() { go mod download -json "go.etcd.io/etcd/$1/v3@$release" | sed -n 's/.*
 api=$(module api)
 server=$(module server)/etcdserver/api
 
-for source in "$api/mvccpb/kv.proto" "$api/etcdserverpb/rpc.proto" "$server/v3lock/v3lockpb/v3lock.proto" \
-    "$server/v3election/v3electionpb/v3election.proto"; do
+for source in "$api/mvccpb/kv.proto" "$api/authpb/auth.proto" "$api/etcdserverpb/rpc.proto" \
+    "$server/v3lock/v3lockpb/v3lock.proto" "$server/v3election/v3electionpb/v3election.proto"; do
     awk -v release="$release" '
         BEGIN {
             print "// Copyright The etcd Authors. Licensed under the Apache License, Version 2.0 (see LICENSE)."
@@ -17,16 +17,16 @@ for source in "$api/mvccpb/kv.proto" "$api/etcdserverpb/rpc.proto" "$server/v3lo
         }
         { sub(/ *\/\/.*/, ""); sub(/ *\[.*\]/, "") }
         /^(syntax|package) / { print }
-        /^import .*\/(kv|rpc).proto/ { sub(/".*\//, "\""); print }
-        /^(service|message) / {
-            is_kept = $2 !~ /^(Cluster|Maintenance|Auth|Member|Alarm|Hash|Snapshot|Status|Defragment|Downgrade|MoveLeader|LeaseCheckpoint)/
+        /^import .*\/(kv|auth|rpc).proto/ { sub(/".*\//, "\""); print }
+        /^(service|message|enum) / {
+            is_inside = 1
             is_service = $1 == "service"
-            if (is_kept) print "\n" $0
+            print "\n" $0
             next
         }
-        !is_kept { next }
-        /^}/ { print; is_kept = 0; next }
-        is_service && $1 == "rpc" && $2 !~ /^Observe/ { sub(/ *\{.*/, ";"); print }
+        !is_inside { next }
+        /^}/ { print; is_inside = 0; next }
+        is_service && $1 == "rpc" { sub(/ *\{.*/, ";"); print }
         !is_service && NF && $1 != "option" { print }
     ' "$source" > "$(basename "$source")"
 done

@@ -4,8 +4,8 @@
 //! optimised in every build. Its futures are boxed, because an `async fn` would be compiled in the caller's package.
 
 pub mod http1;
-pub mod invalid;
 pub mod pb;
+pub mod reflection;
 pub mod request;
 pub mod response;
 pub mod transport;

@@ -60,7 +60,7 @@ pub(crate) fn grpc_message(message: &impl Message) -> Bytes {
 }
 
 /// Puts what `encode` appends behind gRPC's prefix: a zero byte for "not compressed", and the length.
-pub(crate) fn grpc_frame(encode: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+fn grpc_frame(encode: impl FnOnce(&mut Vec<u8>)) -> Bytes {
     let mut buffer = Vec::with_capacity(USUAL_BYTES);
     buffer.extend([0; MESSAGE_PREFIX_BYTES]);
     encode(&mut buffer);

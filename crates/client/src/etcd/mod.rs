@@ -16,6 +16,7 @@ pub mod endpoint;
 pub mod errors;
 pub mod features;
 pub mod fit;
+pub mod generated;
 pub mod isolation;
 mod lock_queue;
 pub mod maintainer;

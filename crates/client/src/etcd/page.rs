@@ -16,6 +16,14 @@ pub async fn get(endpoint: &Endpoint, security: &Security, path: &str, bytes_max
     send(endpoint, security, path, None, bytes_max).await
 }
 
+/// The cause of the error for a page with a status other than 200.
+#[derive(Debug, thiserror::Error)]
+#[error("{status}")]
+pub(super) struct Refusal {
+    status: String,
+    pub(super) body: String,
+}
+
 /// A request to the JSON gateway.
 #[derive(Clone, Copy)]
 pub(super) struct Json<'a> {
@@ -76,7 +84,7 @@ async fn ask(
     match status.split_whitespace().nth(1) {
         Some("200") => Ok(body.to_owned()),
         _ if json.is_some() => Err(io::Error::other(format!("{status}: {}", body.trim_end()))),
-        _ => Err(io::Error::other(status.to_owned())),
+        _ => Err(io::Error::other(Refusal { status: status.to_owned(), body: body.to_owned() })),
     }
 }
 

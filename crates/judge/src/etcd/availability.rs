@@ -5,6 +5,8 @@
 //! the cause, and the verdict is unknown.
 //!
 //! A member that is cut off from all others must say so on `/readyz`, and must go on passing `/livez` (KEP-4331).
+//!
+//! The requests that are generated from etcd's schema are judged in the module `generated`.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +17,8 @@ use ticketcd_history::names::CheckName;
 use ticketcd_history::probe::{ATTEMPTS, Control, FORGED_TOKEN, NO_TOKEN, ProbeAttempt, ProbeFailure};
 use ticketcd_history::{MemberIndex, Nanos, seconds};
 
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use super::generated::{CHANGED_BY_RESTART, GeneratedRequests, INVALID_REQUEST_ACCEPTED, VALID_REQUEST_REJECTED, WRONG_EFFECT};
+use crate::core::anomalies::{evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
@@ -24,9 +27,17 @@ use crate::explain::quantity::duration;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Availability.as_str(),
-    promise: "On a healthy cluster, every kind of valid request succeeds through every member, and a stream keeps working after one of its requests was rejected. An isolated member is live, and not ready.",
+    promise: "On a healthy cluster, every kind of valid request succeeds through every member, and a stream keeps working after one of its requests was rejected. An invalid request fails and changes nothing. An isolated member is live, and not ready.",
     source: "etcd's API reference, and its guide to monitoring",
-    kinds: &[&REQUEST_FAILS, &READY_WITHOUT_QUORUM, &NOT_LIVE_WITHOUT_QUORUM],
+    kinds: &[
+        &REQUEST_FAILS,
+        &READY_WITHOUT_QUORUM,
+        &NOT_LIVE_WITHOUT_QUORUM,
+        &VALID_REQUEST_REJECTED,
+        &INVALID_REQUEST_ACCEPTED,
+        &WRONG_EFFECT,
+        &CHANGED_BY_RESTART,
+    ],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -64,6 +75,7 @@ pub struct Availability {
     /// What isolated members got wrong, with the fault that isolated them and when it ended.
     in_isolation: Vec<(&'static AnomalyKind, MemberIndex, u32, Nanos)>,
     isolations: u64,
+    generated: GeneratedRequests,
 }
 
 impl Check for Availability {
@@ -77,6 +89,9 @@ impl Check for Availability {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
+            Observation::Event(Event::Probe(attempt @ ProbeAttempt { generated: Some(request), .. })) => {
+                self.generated.observe(attempt, request)
+            }
             Observation::Event(Event::Probe(attempt)) => self.probed(attempt),
             Observation::Event(Event::Fault(FaultEvent {
                 fault,
@@ -92,11 +107,13 @@ impl Check for Availability {
     }
 
     fn applies(&self) -> bool {
-        self.succeeded + self.failed_attempts > 0 || !self.in_isolation.is_empty()
+        self.succeeded + self.failed_attempts > 0 || !self.in_isolation.is_empty() || self.generated.has_begun
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        let (mut anomalies, mut reasons) = (Anomalies::default(), Vec::new());
+        let mut reasons = Vec::from_iter(self.generated.lacking());
+        let mut counts = self.generated.evidence();
+        let mut anomalies = self.generated.anomalies;
         for ((member, _), (at, failures)) in &self.failing {
             let Some(ProbeFailure { request, error, .. }) = failures.last() else { continue };
             let failed = format!("{request} failed through {}: {error}.", member.name());
@@ -125,14 +142,14 @@ impl Check for Availability {
                 reasons.push(format!("{what} Another fault was in force too, so this proves nothing."));
             }
         }
-        let mut counts = evidence([("probes_succeeded", self.succeeded), ("failed_attempts", self.failed_attempts)]);
+        counts.extend(evidence([("probes_succeeded", self.succeeded), ("failed_attempts", self.failed_attempts)]));
         counts.extend((self.isolations > 0).then(|| ("isolations_probed".to_owned(), self.isolations)));
         anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
     }
 }
 
 impl Availability {
-    fn probed(&mut self, ProbeAttempt { member, at, probe, failure }: &ProbeAttempt) {
+    fn probed(&mut self, ProbeAttempt { member, at, probe, failure, .. }: &ProbeAttempt) {
         let key = (*member, probe.clone());
         match failure {
             // The check `authorization` reports it.
@@ -170,7 +187,9 @@ mod tests {
     fn verdict(controls: &[Option<Control>], succeeds_through: Option<u8>) -> Verdict {
         let mut etcd = Etcd::default();
         let mut attempt = |member, failure| {
-            etcd.record(|at| Event::Probe(ProbeAttempt { member: MemberIndex(member), at, probe: "leases".to_owned(), failure }));
+            etcd.record(|at| {
+                Event::Probe(ProbeAttempt { member: MemberIndex(member), at, probe: "leases".to_owned(), failure, generated: None })
+            });
         };
         for &control in controls {
             attempt(0, Some(Box::new(ProbeFailure { request: "LeaseGrant".to_owned(), error: "no response".to_owned(), control })));
@@ -191,7 +210,8 @@ mod tests {
         let found = |is_live, is_ready, faults| {
             let mut etcd = Etcd::default();
             etcd.overlapping_faults(faults, FaultEffect::ProbedInIsolation { member: MemberIndex(1), is_live, is_ready });
-            let attempt = |at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "keys".to_owned(), failure: None });
+            let attempt =
+                |at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "keys".to_owned(), failure: None, generated: None });
             etcd.record(attempt);
             anomalies_of(&etcd.finish(), "availability")
         };
@@ -207,7 +227,7 @@ mod tests {
             let mut etcd = Etcd::default();
             let failure = ProbeFailure { request: request.to_owned(), error: "its signature was altered".to_owned(), control: None };
             let failure = Some(Box::new(failure));
-            etcd.record(|at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "forged tokens".to_owned(), failure }));
+            etcd.record(|at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "forged tokens".to_owned(), failure, generated: None }));
             let record = etcd.finish();
             assert_eq!(anomalies_of(&record, "authorization"), [kind]);
             assert!(finding_of(&record, "availability").is_none());

@@ -11,6 +11,7 @@ pub mod compaction;
 pub mod divergence;
 pub mod errors;
 pub mod exclusion;
+mod generated;
 pub mod leases;
 pub mod logs;
 pub mod protocol;

@@ -139,10 +139,15 @@ impl Transport {
 
     /// Calls a method that takes one message, and waits for the whole response.
     pub(crate) async fn call(&self, method: &'static str, message: Bytes) -> Result<Messages, Status> {
+        self.begin_call(method, message).await?.receive_all().await
+    }
+
+    /// Calls a method that takes one message, and waits for the headers of the response.
+    pub(crate) async fn begin_call(&self, method: &'static str, message: Bytes) -> Result<Messages, Status> {
         let connection = self.connection().await?;
         // An error in sending reaches the caller with the response.
         let (response, ()) = connection.send(self.head(method)?, |mut stream| drop(stream.send_data(message, true))).await?;
-        Messages::from_response(response)?.receive_all().await
+        Messages::from_response(response)
     }
 
     /// Calls a method that streams in both directions, and waits for the headers of the response.

@@ -1,4 +1,4 @@
-//! The probe of tokens that differ a little from one that the member has issued. The check `authorization` judges it.
+//! The probes of tokens that no member has issued. The check `authorization` judges those that differ only a little from a genuine one.
 
 use ticketcd_history::auth::ANONYMOUS;
 use ticketcd_history::error_table::Cause;
@@ -10,7 +10,20 @@ use crate::etcd::CallError;
 /// The Base64 of `{"alg":"none"}`.
 const UNSIGNED_HEADER: &str = "eyJhbGciOiJub25lIn0";
 
+/// An empty token, broken simple tokens, and a JWT of `{"alg":"none"}` without any claims.
+const INVALID_TOKENS: [&str; 5] = ["", ".", "unknown.x", "unknown.1", "eyJhbGciOiJub25lIn0.e30."];
+
 impl Session<'_> {
+    /// etcd may reject these tokens in any words, as long as it still serves the next valid request.
+    pub(super) async fn invalid_tokens(&mut self) -> Probed {
+        let stranger = named("Connecting", self.client.as_user(ANONYMOUS).await)?;
+        for token in INVALID_TOKENS {
+            stranger.channel().transport.set_token(token.parse().expect("the tokens are valid header values"));
+            stranger.call(&self.local_read(), self.timeout).await;
+        }
+        self.send("A valid range request, sent after invalid tokens,", self.local_read()).await.map(drop)
+    }
+
     pub(super) async fn forged_tokens(&mut self) -> Probed {
         let Some((user, password)) = &self.client.security().user else { return Ok(()) };
         let log_in = async |etcd: &etcd_client::Client| etcd.auth_client().authenticate(user.clone(), password.clone()).await;

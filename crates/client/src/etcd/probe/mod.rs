@@ -5,7 +5,6 @@
 mod compaction;
 mod forgery;
 mod http;
-mod invalid;
 mod requests;
 mod watches;
 
@@ -17,7 +16,6 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
 use ticketcd_history::probe::{ATTEMPTS, Control, ProbeAttempt, ProbeFailure};
 use ticketcd_history::request::{Range, Request, Response, get, put};
-use ticketcd_history::version::ReleaseLine;
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_model::Keyspace;
 use tokio::time::sleep;
@@ -74,7 +72,7 @@ pub enum Probe {
     Locks,
     Watches,
     Users,
-    InvalidRequests,
+    InvalidTokens,
     ForgedTokens,
     /// Disables authentication and enables it again.
     AuthSwitch,
@@ -99,7 +97,7 @@ impl Probe {
             Self::Locks,
             Self::Watches,
             Self::Users,
-            Self::InvalidRequests,
+            Self::InvalidTokens,
             Self::ForgedTokens,
             Self::AuthSwitch,
             Self::Membership,
@@ -124,7 +122,7 @@ impl Probe {
             Self::Locks => "locks and elections",
             Self::Watches => "watches",
             Self::Users => "users and roles",
-            Self::InvalidRequests => "invalid requests",
+            Self::InvalidTokens => "invalid tokens",
             Self::ForgedTokens => "forged tokens",
             Self::AuthSwitch => "switching authentication",
             Self::Membership => "membership",
@@ -145,7 +143,7 @@ impl Probe {
             Self::Locks => session.locks_and_elections().await,
             Self::Watches => session.watches().await,
             Self::Users => session.users_and_roles().await,
-            Self::InvalidRequests => session.invalid_requests().await,
+            Self::InvalidTokens => session.invalid_tokens().await,
             Self::ForgedTokens => session.forged_tokens().await,
             Self::AuthSwitch => session.switch_auth().await,
             Self::Membership => session.membership().await,
@@ -180,12 +178,8 @@ impl Prober {
 
     fn applies(&self, probe: &Probe, versions: &[String]) -> bool {
         match probe {
-            Probe::AuthSwitch | Probe::ForgedTokens => self.has_auth(),
+            Probe::AuthSwitch | Probe::InvalidTokens | Probe::ForgedTokens => self.has_auth(),
             Probe::HealthPages => !self.limits.has_v2_api && versions.iter().all(|version| has_health_pages(version)),
-            // etcd#13554 is fixed only from 3.6 on, so one of these requests would fail every run on an older release.
-            Probe::InvalidRequests => {
-                !versions.iter().any(|version| matches!(ReleaseLine::of_version(version), Some(ReleaseLine { major: 3, minor: 4 | 5 })))
-            }
             _ => true,
         }
     }
@@ -223,7 +217,8 @@ impl Prober {
                 }
             };
             let has_succeeded = failure.is_none();
-            self.sink.record(Event::Probe(ProbeAttempt { member, at: self.sink.now(), probe: probe.name().to_owned(), failure })).await;
+            let attempt = ProbeAttempt { member, at: self.sink.now(), probe: probe.name().to_owned(), failure, generated: None };
+            self.sink.record(Event::Probe(attempt)).await;
             if has_succeeded || is_busy {
                 return has_succeeded;
             }

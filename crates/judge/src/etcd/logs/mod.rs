@@ -11,6 +11,7 @@
 //! A power cut may tear the snapshot file that a member is writing. etcd warns of its checksum and sets it aside; that is no corruption.
 //! While the fault `corrupt` is in force, etcd is right to report corruption.
 
+mod generated;
 mod precursors;
 #[cfg(test)]
 mod tests;
@@ -53,6 +54,12 @@ pub static CHECK: CheckInfo = CheckInfo {
         &COMMIT_INDEX_BEHIND,
         &CORRUPTION,
         &RECREATED_KEY_COMPACTED,
+        &generated::PEER_URLS_UNCHECKED,
+        &generated::NAME_TOO_LONG,
+        &generated::IGNORED_VALUE_DELETED,
+        &generated::UNDEFINED_ALARM_ACTION,
+        &generated::UNDEFINED_ALARM_TYPE,
+        &generated::UNDEFINED_SORT_TARGET,
     ],
     basis: Basis::MemberLogs,
     view: None,
@@ -168,6 +175,9 @@ impl Check for Logs {
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
+        if let Observation::Event(event) = observation {
+            self.precursors.generated.observe(event);
+        }
         match observation {
             Observation::Call(invoke, Some(Return { outcome: CallOutcome::Ok(response), .. })) => {
                 self.precursors.responded(&invoke.request, response)
@@ -321,6 +331,7 @@ impl<'run> Scan<'run> {
             self.precursors.logged(member, at, &text);
             let is_explained = |kind: &&AnomalyKind| {
                 self.is_torn_snapshot(member, at, &parsed, &text)
+                    || self.precursors.generated.explains(at, &parsed, &text)
                     || (**kind == CORRUPTION
                         && matches!(parsed.level, "warn" | "error")
                         && at.is_some_and(|at| is_corrupted(self.faults, at)))
@@ -370,9 +381,11 @@ impl<'run> Scan<'run> {
                     "panicked"
                 }
                 kind if *kind == FATAL || *kind == COMMIT_INDEX_BEHIND => "exited with a fatal error",
+                kind if generated::is_known_crash(kind) => "crashed",
                 _ => "reported corrupt data",
             };
-            let explanation = vec![format!("{name} {what} (line {line} of its log): {shown}")];
+            let mut explanation = vec![format!("{name} {what} (line {line} of its log): {shown}")];
+            explanation.extend(self.precursors.generated.context(at));
             let log_line = Some(LogLine { number: line, message: message(text) });
             self.anomalies.add(kind, at.unwrap_or(0), Anomaly { log_line, ..Anomaly::of_member(member, explanation) });
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::generated::Generated;
 use super::{COMMIT_INDEX_BEHIND, Line, PANIC_ON_OLD_BACKEND, PANIC_WHILE_STOPPING, RECREATED_KEY_COMPACTED, SNAPSHOT_INDEX_BEHIND};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::KeyRange;
@@ -40,6 +41,7 @@ pub(super) struct Precursors {
     /// When each member began to close the backend that a snapshot had replaced, unless it has restarted since.
     backend_closings: BTreeMap<MemberIndex, Nanos>,
     has_panicked_on_old_backend: bool,
+    pub(super) generated: Generated,
 }
 
 impl Precursors {
@@ -85,6 +87,9 @@ impl Precursors {
         text: &str,
         stack: &str,
     ) -> Option<&'static AnomalyKind> {
+        if let Some(kind) = self.generated.recognise(at, text) {
+            return Some(kind);
+        }
         if text.starts_with(NIL_POINTER) && self.stopping.contains(&member) {
             return Some(&PANIC_WHILE_STOPPING);
         }

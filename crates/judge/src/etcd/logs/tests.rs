@@ -11,7 +11,9 @@ use crate::testing::{Etcd, Shape, run_info};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, MemberStatus, Phase, PhaseBegan};
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, FaultTarget, TargetRole};
+use ticketcd_history::generated::{Effect, GeneratedRequest, Reply, Validity};
 use ticketcd_history::member::{LOG_CUT, ProcessExit};
+use ticketcd_history::probe::ProbeAttempt;
 use ticketcd_history::request::{Delete, Put, Request, Txn, TxnOp};
 
 /// The log of a healthy member from its start to SIGTERM.
@@ -162,6 +164,42 @@ fn a_failed_snapshot_assertion_is_a_known_bug_only_after_a_kill_and_with_a_datab
     assert_eq!(kinds_after(of_3_7, kill), ["snapshot_index_behind"]);
     assert_eq!(kinds_after(&of_3_6(336), kill), ["panic"]);
     assert_eq!(kinds_after(of_3_7, |_| {}), ["panic"]);
+}
+
+/// The anomalies of a log with this line, in a run whose last generated request triggers this bug and has this effect.
+fn kinds_after_request(line: &str, bug: Option<&str>, effect: Effect) -> Vec<String> {
+    let text = "Alarm { action: -1 }".to_owned();
+    let known_bug = bug.map(str::to_owned);
+    let generated = Some(Box::new(GeneratedRequest { text, validity: Validity::Unspecified, reply: Reply::Succeeded, effect, known_bug }));
+    let started = r#"{"level":"info","ts":"2026-05-01T20:00:10Z","msg":"starting an etcd server"}"#;
+    kinds_after(&format!("{started}\n{line}"), |etcd| {
+        etcd.record(|at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "Alarm".to_owned(), failure: None, generated }));
+    })
+}
+
+#[test]
+fn a_crash_on_a_generated_request_is_a_known_bug_only_with_both_its_trigger_and_its_message() {
+    let nil_pointer = "panic: runtime error: invalid memory address or nil pointer dereference";
+    let kinds = |line, bug| kinds_after_request(line, bug, Effect::Exited { member: MemberIndex(0) });
+    for (line, bug, kind) in [
+        ("panic: failed NewURLs", "etcd#9173", "peer_urls_unchecked"),
+        (r#"{"level":"fatal","ts":"2026-05-01T20:00:11Z","error":"key too large"}"#, "etcd/long-name", "name_too_long"),
+        ("panic: runtime error: index out of range [0] with length 0", "etcd/ignore-value", "ignored_value_deleted"),
+        (nil_pointer, "etcd/alarm-action", "undefined_alarm_action"),
+        ("panic: unimplemented alarm activation", "etcd/alarm-type", "undefined_alarm_type"),
+        (nil_pointer, "etcd#13554", "undefined_sort_target"),
+    ] {
+        assert_eq!(kinds(line, Some(bug)), [kind]);
+        assert_eq!(kinds("panic: close of closed channel", Some(bug)), ["panic"]);
+    }
+    assert_eq!(kinds(nil_pointer, None), ["panic"]);
+}
+
+#[test]
+fn generated_requests_explain_the_warning_of_an_alarm_and_no_other_corruption() {
+    let line = |text| format!(r#"{{"level":"warn","ts":"2026-05-01T20:00:11Z","msg":"{text}"}}"#);
+    assert_eq!(kinds_after_request(&line("alarm:CORRUPT"), None, Effect::Consistent), [""; 0]);
+    assert_eq!(kinds_after_request(&line("found hash mismatch"), None, Effect::Consistent), ["corruption"]);
 }
 
 #[test]

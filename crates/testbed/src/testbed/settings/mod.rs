@@ -171,6 +171,11 @@ pub struct Cluster {
     /// for `/livez` and `/readyz`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub check_availability: bool,
+    /// After the audit, send this many requests that are generated from etcd's protobuf schema, for the `availability` check (`"local"`
+    /// backend only). They cover every method, with empty, huge and negative values, and can destroy the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1000000))]
+    pub generated_requests: Option<u32>,
     /// Enable etcd's own assertions (`ETCD_VERIFY=all`), so that a member panics when one fails. They slow etcd down, so leave them off
     /// when you measure performance.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -215,6 +220,7 @@ impl Default for Cluster {
             jwt_method: None,
             grows: false,
             check_availability: false,
+            generated_requests: None,
             assertions: false,
             record_protocol: false,
             election_timeout: Span::milliseconds(1000),
@@ -434,7 +440,14 @@ impl Cluster {
         self.check_external()?;
         self.check_latency()?;
         self.check_leader()?;
-        let of_new_members = [("grows", self.grows), ("check_availability", self.check_availability)];
+        if let Some(requests) = self.generated_requests {
+            between("cluster.generated_requests", requests, 1, 1_000_000)?;
+        }
+        let of_new_members = [
+            ("grows", self.grows),
+            ("check_availability", self.check_availability),
+            ("generated_requests", self.generated_requests.is_some()),
+        ];
         if self.snapshot.is_some() {
             refuse(&of_new_members, "is not possible on a cluster that starts from a snapshot", "omit it")?;
         }
