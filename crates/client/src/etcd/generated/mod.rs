@@ -12,6 +12,7 @@ mod state;
 mod tests;
 mod values;
 
+use std::cmp::Reverse;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
@@ -104,7 +105,9 @@ impl<'run> Generator<'run> {
             Some(trigger) => self.send_triggers(trigger).await?,
             None => self.send_rounds().await?,
         }
-        self.tidy(Model::revoke_expiring_lease).await
+        // A member commits its database before it hashes it. So one member restarts with everything applied, whatever the others do.
+        self.send_judged(&Request::new("Hash")).await?;
+        Continue(())
     }
 
     /// Checks that every member has the state that the requests left. Call it once all members have been restarted.
@@ -211,7 +214,9 @@ impl<'run> Generator<'run> {
         if !self.send_and_read_back(request).await? {
             return Continue(());
         }
-        let fields = request.descriptor().fields().sample(&mut self.values.random, VARIED_FIELDS_MAX);
+        let mut fields = request.descriptor().fields().sample(&mut self.values.random, VARIED_FIELDS_MAX);
+        // The first fields say what a request does, so their variants may undo it. They come last.
+        fields.sort_by_key(|field| Reverse(field.number()));
         self.send_and_read_back(request).await?;
         for field in fields {
             let variant = self.values.variant(request, &field, &self.model);
