@@ -91,7 +91,7 @@ fn what_makes_no_sense_is_refused_at_its_key() {
         ("cluster = { generated_requests = 1, backend = \"docker\" }", "cluster.generated_requests"),
         ("cluster = { generated_requests = 1, snapshot = \"backup.db\" }", "cluster.generated_requests"),
         (
-            "cluster = { generated_requests = 1, backend = \"external\", external.endpoints = [\"127.0.0.1:1\"] }",
+            "cluster = { generated_requests = 1, members = 1, backend = \"external\", external.endpoints = [\"127.0.0.1:1\"] }",
             "cluster.generated_requests",
         ),
         ("cluster.election_timeout = \"200ms\"", "cluster.election_timeout"),
