@@ -141,8 +141,8 @@ fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
     let scratch = directory.path().join("a=b,c");
     fs::create_dir(&scratch).unwrap();
     let result = command(directory.path(), &settings).until(BRIEF_LOAD).env("TMPDIR", scratch).run().expect_code(0).json();
-    // Twelve probes through each member, and two for each member that joined.
-    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 12 * 3 + 2 * 2);
+    // Fourteen probes through each member, and two for each member that joined.
+    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 14 * 3 + 2 * 2);
     assert!(logged(directory.path(), "promote member") >= 2);
     assert!(fs::read_to_string(directory.path().join("run/members/m3.log")).unwrap().contains("--auth-token=jwt"));
 }
