@@ -227,7 +227,9 @@ mod tests {
             let mut etcd = Etcd::default();
             let failure = ProbeFailure { request: request.to_owned(), error: "its signature was altered".to_owned(), control: None };
             let failure = Some(Box::new(failure));
-            etcd.record(|at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "forged tokens".to_owned(), failure, generated: None }));
+            etcd.record(|at| {
+                Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "forged tokens".to_owned(), failure, generated: None })
+            });
             let record = etcd.finish();
             assert_eq!(anomalies_of(&record, "authorization"), [kind]);
             assert!(finding_of(&record, "availability").is_none());
