@@ -47,8 +47,8 @@ const ROUNDS_MAX: u32 = 288;
 /// Runs at a time by default, at most: more would compete for the disk.
 const JOBS_MAX: u8 = 8;
 
-const BEYOND_THE_SUITE: &str = "The suite never uses cluster discovery, TLS between members, users from client certificates, or the gRPC proxy. It \
-     does not test upgrades either; `ticketcd rehearse` does.";
+const BEYOND_THE_SUITE: &str = "The suite never uses cluster discovery, users from client certificates, or the gRPC proxy. It does \
+     not test upgrades either; `ticketcd rehearse` does.";
 
 const ONLY_LOCAL: &str = "Availability, generated requests, other configurations, crash points, recovery procedures, the rush, permissions, the election API, membership changes and \
      the canaries were not tested, because they need the local backend.";
@@ -58,7 +58,7 @@ const ONLY_LOCAL: &str = "Availability, generated requests, other configurations
 /// `verify` runs a fixed suite of scenarios against the build: a ticket sale, every kind of request, permissions and locks, under crashes,
 /// partitions and power loss, followed by the reproducers of known bugs. It crashes members at each step of their disk operations, rehearses
 /// disaster recovery, and checks that every kind of valid request succeeds afterwards. Each run gets a seeded configuration (members,
-/// authentication, TLS, size limits, the JSON gateway, corruption checks and feature gates), turns on etcd's own assertions, and checks Raft
+/// authentication, TLS, size limits, the pace of compaction, the number of WAL files, the JSON gateway, corruption checks and feature gates), turns on etcd's own assertions, and checks Raft
 /// and the WAL. The suite takes about six minutes, because one run waits for etcd's five-minute timers, and stops at the first violation. On a slow or busy machine, all of its times are
 /// stretched by a measured factor. It then takes longer, and may cover fewer crash points.
 ///

@@ -169,6 +169,8 @@ mod tests {
             CoveragePoint::ProbedInIsolation,
             CoveragePoint::VoterAdded,
             CoveragePoint::UnsafeVoterRefused,
+            CoveragePoint::SnapshotDuringCompaction,
+            CoveragePoint::QuotaExceeded,
         ];
         assert_eq!(allowed, CoveragePoint::of_etcd().filter(|coverage_point| !directed.contains(coverage_point)).collect());
     }

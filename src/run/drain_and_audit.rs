@@ -9,6 +9,7 @@ use ticketcd_client::etcd::Client;
 use ticketcd_client::etcd::audit::{Paging, audit, audit_under_prefix};
 use ticketcd_client::etcd::barrier::barrier;
 use ticketcd_client::etcd::maintainer::Maintainer;
+use ticketcd_client::etcd::old_revisions::read_old_revisions;
 use ticketcd_client::etcd::roll_call::{LOST_AFTER, await_loss, is_any_lost, is_majority_lost};
 use ticketcd_client::record::outstanding::{GivenUp, LastWrite};
 use ticketcd_history::audit::AuditStage;
@@ -94,13 +95,23 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
         return Ok(());
     }
     audit(AuditStage::Healed, &context.direct, &paging, &context.sink).await;
+    read_the_past(context).await;
     if context.testbed.capabilities().restarts_for_audit {
         let paging = paging_with_progress(context);
         restart_all(context).await?;
         warn("after restarting all members", catch_up(context).await);
         audit(AuditStage::Restarted, &context.direct, &paging, &context.sink).await;
+        read_the_past(context).await;
     }
     Ok(())
+}
+
+/// Reads old revisions through every member, in a run with probes. A benchmark is spared them, because checking one sorts all keys.
+async fn read_the_past(context: &RunContext<'_>) {
+    if context.scenario.cluster.check_availability && !context.is_hurried() {
+        let collected = context.collectors.collector_progress();
+        read_old_revisions(&context.direct, collected.newest(), collected.compacted(), &context.sink).await;
+    }
 }
 
 /// Begins a new count of audited keys in the progress line.

@@ -33,6 +33,20 @@ const HAS_ED25519: Version = Version::new(3, 6, 0);
 /// etcd once assumed that no WAL entry exceeds 10 MiB, and gRPC limits a message to 4 MiB by default.
 const RAISED_LIMITS: [&str; 2] = ["--max-request-bytes=11534336", "--max-txn-ops=1024"];
 
+/// A numeric flag, and a value that makes common what is rare with etcd's default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Number {
+    name: &'static str,
+    flag: &'static str,
+    low: u32,
+}
+
+const NUMBERS: [Number; 2] = [
+    // A member sleeps after each batch, so its compactions last long enough for other things to happen meanwhile.
+    Number { name: "compaction batch", flag: "--compaction-batch-limit", low: 20 },
+    Number { name: "WAL files", flag: "--max-wals", low: 1 },
+];
+
 /// How many combinations are generated at most. The user's flags can leave none that is valid.
 const SAMPLES_MAX: usize = 64 * CANDIDATES;
 
@@ -47,6 +61,7 @@ enum Choice {
     Gateway(bool),
     RaisedLimits(bool),
     CorruptionCheck(bool),
+    Number { number: Number, is_low: bool },
     Gate { name: String, is_on: bool, is_default: bool },
 }
 
@@ -150,6 +165,9 @@ impl Configurator {
             possible(&[(Choice::RaisedLimits(false), has_free_limits), (Choice::RaisedLimits(true), has_free_limits)]),
             possible(&[(Choice::CorruptionCheck(false), has_free_check), (Choice::CorruptionCheck(true), has_free_check)]),
         ];
+        for number in NUMBERS.into_iter().filter(|number| is_unset(number.flag)) {
+            choices.push([false, true].map(|is_low| Choice::Number { number, is_low }).into());
+        }
         for (name, default) in &self.gates {
             let gate = |is_on| Choice::Gate { name: name.clone(), is_on, is_default: is_on == *default };
             choices.push(switch(cluster.gate(name), *default).map(gate).collect());
@@ -196,6 +214,7 @@ impl Choice {
             Self::Gateway(true) => flags.push(format!("{GATEWAY}=true")),
             Self::RaisedLimits(true) => flags.extend(RAISED_LIMITS.map(str::to_owned)),
             Self::CorruptionCheck(true) => flags.push(format!("{CORRUPTION_CHECK}=2s")),
+            Self::Number { number, is_low: true } => flags.push(format!("{}={}", number.flag, number.low)),
             Self::Gate { name, is_on, is_default: false } => {
                 flags.push(format!("--feature-gates={name}={is_on}"));
                 // By default, the first comparison of hashes would come after the run has ended.
@@ -208,6 +227,7 @@ impl Choice {
             | Self::Gateway(false)
             | Self::RaisedLimits(false)
             | Self::CorruptionCheck(false)
+            | Self::Number { is_low: false, .. }
             | Self::Gate { is_default: true, .. } => {}
         }
         flags
@@ -227,6 +247,8 @@ impl Choice {
             Self::Gateway(is_on) => switch("gateway", *is_on),
             Self::RaisedLimits(are_raised) => Setting::new("limits", if *are_raised { "raised" } else { Setting::DEFAULT }),
             Self::CorruptionCheck(is_on) => switch("corruption check", *is_on),
+            Self::Number { number, is_low: false } => Setting::new(number.name, Setting::DEFAULT),
+            Self::Number { number, is_low: true } => Setting::new(number.name, &number.low.to_string()),
             Self::Gate { name, is_default: true, .. } => Setting::new(name, Setting::DEFAULT),
             Self::Gate { name, is_on, .. } => Setting::new(name, &is_on.to_string()),
         }
@@ -290,6 +312,16 @@ mod tests {
                 configured(1, seed).1.iter().filter_map(|scenario| scenario.cluster.jwt_method).map(JwtMethod::name).collect_vec();
             assert_eq!(methods.into_iter().unique().collect_vec(), ["RS256", "ES256", "EdDSA", "HS256"], "seed {seed}");
         }
+    }
+
+    #[test]
+    fn numeric_flags_are_varied_unless_the_user_sets_them() {
+        let values = |flags: &[&str], flag| -> BTreeSet<Option<u32>> {
+            configured_with(flags, 1, 1).1.iter().map(|scenario| scenario.cluster.flag(flag)).collect()
+        };
+        assert_eq!(values(&[], "--max-wals"), [None, Some(1)].into());
+        assert!(values(&[], "--compaction-batch-limit").is_superset(&[None, Some(20)].into()));
+        assert_eq!(values(&["--max-wals=9"], "--max-wals"), [Some(9)].into());
     }
 
     #[test]

@@ -79,6 +79,7 @@ const REST_OF_SUITE: &[Embedded] = embed!(
         "api-faults",
         "rush",
         "backlog",
+        "quota",
         "power-loss",
         "restart",
         "locks",

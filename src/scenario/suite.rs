@@ -80,10 +80,10 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     }
     let is_local = scenario.cluster.backend == Backend::Local;
     // The checks of Raft follow one log, which a restore replaces. A run in the background must not depend on this busy process for its
-    // heartbeats. Generated requests add voters, which those checks would not know of.
+    // heartbeats. Generated requests add voters, which those checks would not know of. TLS between members hides their messages.
     let restores = scenario.faults.iter().any(|fault| fault.inject.restores());
-    scenario.cluster.record_protocol =
-        is_local && !restores && !scenario.verify.in_background && scenario.cluster.generated_requests.is_none();
+    let Cluster { generated_requests, peer_tls, .. } = scenario.cluster;
+    scenario.cluster.record_protocol = is_local && !restores && !scenario.verify.in_background && generated_requests.is_none() && !peer_tls;
     // A number beyond the limit stays, so that it is refused.
     if let Some(drivers @ ..=DRIVERS_MAX) = scenario.load.drivers {
         // Drivers cannot follow a restore, and the wait for their clocks would change the timing that a canary's bug needs.
@@ -253,7 +253,7 @@ mod tests {
     fn the_files_say_where_and_how_their_scenarios_run() {
         let whole = loaded(&[RunsOn::Any, RunsOn::Local, RunsOn::CompatibleStore]);
         let with = |has: fn(&Scenario) -> bool| whole.iter().filter(|scenario| has(scenario)).map(short_name).join(" ");
-        assert_eq!(with(|scenario| scenario.verify.alone), "rush backlog");
+        assert_eq!(with(|scenario| scenario.verify.alone), "rush backlog quota");
         assert_eq!(with(|scenario| scenario.verify.in_background), "timers");
         assert_eq!(with(|scenario| scenario.verify.any_size), "sale api power-loss restart locks coordination");
         assert_eq!(with(|scenario| scenario.verify.needed == Needed::Always), "kubernetes sale api locks requests");

@@ -62,6 +62,8 @@ pub enum CoveragePoint {
     SnapshotWithAlarms,
     /// A snapshot was sent to a member that had missed a membership change.
     SnapshotWithMembers,
+    /// A snapshot from the leader interrupted a member's compaction.
+    SnapshotDuringCompaction,
     /// A member resumed a compaction after a crash.
     CompactionInterrupted,
     /// A database with more than 10,000 records was defragmented.
@@ -100,6 +102,8 @@ pub enum CoveragePoint {
     VoterAdded,
     /// etcd refused a fourth voter while only two of three had started.
     UnsafeVoterRefused,
+    /// A member applied a write that exceeded its quota.
+    QuotaExceeded,
     /// Several buyers wanted the last ticket of a type at once.
     LastTicketContested,
     /// An order took exactly the tickets that were left of a type.
@@ -137,7 +141,7 @@ pub enum CoveragePoint {
 }
 
 /// The messages with which members log that they have reached a coverage point.
-const LOGGED: [(&str, CoveragePoint); 10] = [
+const LOGGED: [(&str, CoveragePoint); 11] = [
     ("created a new WAL segment", CoveragePoint::WalCut),
     ("repaired WAL", CoveragePoint::WalRepaired),
     ("recovered v2 store from snapshot", CoveragePoint::RestartFromSnapshot),
@@ -147,6 +151,7 @@ const LOGGED: [(&str, CoveragePoint); 10] = [
     ("resume scheduled compaction", CoveragePoint::CompactionInterrupted),
     ("completed auto periodic compaction", CoveragePoint::PeriodicCompaction),
     ("completed auto revision compaction", CoveragePoint::RevisionCompaction),
+    ("message exceeded backend quota; raising alarm", CoveragePoint::QuotaExceeded),
     ("server error", CoveragePoint::RemovedWhileRunning),
 ];
 
@@ -168,6 +173,7 @@ impl CoveragePoint {
         SnapshotWithRoles => "snapshot with changed roles",
         SnapshotWithAlarms => "snapshot with changed alarms",
         SnapshotWithMembers => "snapshot with changed members",
+        SnapshotDuringCompaction => "snapshot during a compaction",
         CompactionInterrupted => "compaction interrupted",
         DefragmentationInBatches => "defragmentation in batches",
         DefragmentationInterrupted => "defragmentation interrupted",
@@ -187,6 +193,7 @@ impl CoveragePoint {
         ProbedInIsolation => "readiness without a quorum",
         VoterAdded => "voter added directly",
         UnsafeVoterRefused => "unsafe voter refused",
+        QuotaExceeded => "write beyond the quota",
         LastTicketContested => "race for the last ticket",
         ExactlyWhatIsLeft => "order for exactly what is left",
         MoreThanIsLeft => "order for more than is left",
@@ -284,6 +291,7 @@ impl CoveragePoints {
 
     fn scan(&mut self, lines: impl Iterator<Item = Vec<u8>>) {
         let (mut is_defragmenting, mut is_starting) = (false, false);
+        let mut is_restoring = false;
         for line in lines {
             let line = String::from_utf8_lossy(&line);
             let Some((message, _)) = line.split_once(r#""msg":""#).and_then(|(_, rest)| rest.split_once('"')) else { continue };
@@ -297,7 +305,12 @@ impl CoveragePoints {
                 None if message == "starting an etcd server" => {
                     self.note(CoveragePoint::DefragmentationInterrupted, std::mem::take(&mut is_defragmenting));
                     is_starting = true;
+                    is_restoring = false;
                 }
+                None if message == "restoring mvcc store" => is_restoring = true,
+                None if message == "restored mvcc store" => is_restoring = false,
+                // A shutdown interrupts a compaction with the same message.
+                None if message == "Failed compaction" => self.note(CoveragePoint::SnapshotDuringCompaction, is_restoring),
                 // This one follows when the database is open.
                 None if message == "starting etcd server" => is_starting = false,
                 None if message == "defragmenting" => is_defragmenting = true,

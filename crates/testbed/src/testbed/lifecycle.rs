@@ -138,9 +138,9 @@ impl Lifecycle {
     ///
     /// A new member asks the others whether it is known already. One that listens but does not respond yet holds it up for two seconds; one
     /// that cannot be reached does not.
-    pub(super) async fn await_response(&self, address: &Endpoint) {
+    pub(super) async fn await_response(&self, address: &Endpoint, security: &Security) {
         let responded = async {
-            while page::get(address, &Security::default(), "/version", VERSION_BYTES_MAX).await.is_err() {
+            while page::get(address, security, "/version", VERSION_BYTES_MAX).await.is_err() {
                 tokio::time::sleep(RESPONSE_INTERVAL).await;
             }
         };
@@ -185,8 +185,9 @@ mod tests {
             pending::<()>().await;
         };
         let lifecycle = Lifecycle::new(MemberIndex(0), Sink::discarding(), 1);
+        let security = Security::default();
         tokio::select! {
-            () = lifecycle.await_response(&address) => {}
+            () = lifecycle.await_response(&address, &security) => {}
             () = member => {}
         }
         assert!(has_responded.get());

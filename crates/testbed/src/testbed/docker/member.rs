@@ -17,7 +17,7 @@ use testcontainers::bollard::query_parameters::{
     AttachContainerOptionsBuilder, KillContainerOptionsBuilder, LogsOptionsBuilder, WaitContainerOptionsBuilder,
 };
 use testcontainers::{ContainerAsync, ContainerRequest, GenericImage, ImageExt};
-use ticketcd_client::etcd::Endpoint;
+use ticketcd_client::etcd::{Endpoint, Security};
 use ticketcd_history::member::ProcessExit;
 use tokio_stream::{Stream, StreamExt as _};
 
@@ -117,7 +117,7 @@ impl DockerMember {
         if let Some(address) = address {
             if lifecycle.incarnation() == 1 {
                 // Its proxies are there already: until it responds, others must not reach it through them.
-                lifecycle.await_response(&Endpoint::Url(format!("http://{address}:{PEER_PORT}"))).await;
+                lifecycle.await_response(&Endpoint::Url(format!("http://{address}:{PEER_PORT}")), &Security::default()).await;
             }
             self.redirect(&address);
         }

@@ -195,7 +195,7 @@ impl Source for Supervisors {
                 starting: Default::default(),
             };
             member.start().await?;
-            member.lifecycle.await_response(&Endpoint::Url(url(address, PEER_PORT))).await;
+            member.lifecycle.await_response(&Endpoint::Url(url(address, PEER_PORT)), &Security::default()).await;
             members.push(Arc::new(member));
         }
         Ok(Testbed { _proxies: proxies, cleaners: Mutex::new(cleaners), ..Testbed::new(members, links, prepared.capabilities) })

@@ -11,15 +11,37 @@ use rcgen::{
 };
 use ticketcd_client::etcd::Security;
 
+use crate::net::Side;
+
 /// The names that the members are reached by on this machine.
 const NAMES: [&str; 2] = ["localhost", "127.0.0.1"];
 
-/// Makes them in a directory, for members that listen on this address. Returns the flags of a member that serves clients with TLS only and
-/// demands a certificate of them, and what a client needs to be let in.
+/// The files of a cluster's certificates.
+pub(super) struct Certificates {
+    authority: PathBuf,
+    /// What a client needs to be let in.
+    pub(super) client: Security,
+}
+
+impl Certificates {
+    /// The flags of a member that accepts only TLS on one side, and demands a certificate there.
+    pub(super) fn flags(&self, side: Side) -> [String; 4] {
+        let prefix = if side == Side::Peers { "peer-" } else { "" };
+        let (certificate, key) = member_identity(&self.authority);
+        [
+            format!("--{prefix}cert-file={}", certificate.display()),
+            format!("--{prefix}key-file={}", key.display()),
+            format!("--{prefix}trusted-ca-file={}", self.authority.display()),
+            format!("--{prefix}client-cert-auth=true"),
+        ]
+    }
+}
+
+/// Makes them in a directory, for members that listen on this address.
 ///
 /// # Errors
 /// When a file cannot be written, or the machine has no random numbers.
-pub(super) fn create(directory: &Path, listen: IpAddr) -> io::Result<(Vec<String>, Security)> {
+pub(super) fn create(directory: &Path, listen: IpAddr) -> io::Result<Certificates> {
     fs::create_dir_all(directory)?;
     let mut authority = params((DnType::CommonName, "ticketcd CA"), &[])?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -38,17 +60,12 @@ pub(super) fn create(directory: &Path, listen: IpAddr) -> io::Result<(Vec<String
         Ok((write(&format!("{name}.pem"), certificate.pem())?, write(&format!("{name}-key.pem"), key.serialize_pem())?))
     };
     let ca = write("ca.pem", authority.pem())?;
-    // A member's JSON gateway is its own client.
+    // A member is also a client: of its peers, and of itself in its JSON gateway.
     let purposes = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let (certificate, key) = issue("member", &[&NAMES[..], &[&listen.to_string()]].concat(), &purposes)?;
-    let flags = vec![
-        format!("--cert-file={}", certificate.display()),
-        format!("--key-file={}", key.display()),
-        format!("--trusted-ca-file={}", ca.display()),
-        "--client-cert-auth=true".to_owned(),
-    ];
+    issue("member", &[&NAMES[..], &[&listen.to_string()]].concat(), &purposes)?;
     let (certificate, key) = issue("client", &[], &[ExtendedKeyUsagePurpose::ClientAuth])?;
-    Ok((flags, Security { ca_certificate: Some(ca), certificate: Some(certificate), key: Some(key), ..Security::default() }))
+    let client = Security { ca_certificate: Some(ca.clone()), certificate: Some(certificate), key: Some(key), ..Security::default() };
+    Ok(Certificates { authority: ca, client })
 }
 
 /// The members' certificate and its key, by the certificate of the authority that issued them.

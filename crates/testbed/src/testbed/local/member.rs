@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use ticketcd_base::platform::{self, Process};
-use ticketcd_client::etcd::{Endpoint, unix_socket};
+use ticketcd_client::etcd::{Endpoint, Security, unix_socket};
 use ticketcd_history::event::{Event, Invalid};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::io_reason;
@@ -21,6 +21,7 @@ use ticketcd_history::member::ProcessExit;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
+use super::peer_port::PeerPort;
 use super::{CLIENT_SOCKET, DATA, Disk, PEER_SOCKET};
 use crate::release::{EtcdBinary, Etcdutl};
 use crate::testbed::flags::{self, Setting};
@@ -28,7 +29,7 @@ use crate::testbed::host::process_tree::ProcessTree;
 use crate::testbed::host::supervisor::Report;
 use crate::testbed::lifecycle::Lifecycle;
 use crate::testbed::runner::{MemberRunner, Recovery};
-use crate::testbed::{Server, TestbedError, ignore_missing};
+use crate::testbed::{Access, Server, TestbedError, ignore_missing};
 
 /// How long a supervisor may take to start its member; it takes milliseconds unless the machine is stuck.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(20);
@@ -56,6 +57,8 @@ pub(super) struct LocalMember {
     pub(super) setting: Mutex<Setting>,
     /// The name and the peer URL of every member. Its setting has only those that the cluster had when it joined.
     pub(super) all_members: Vec<(String, String)>,
+    /// Set if its peers use TLS.
+    pub(super) peer_port: Option<PeerPort>,
     /// Where faults can reach it.
     pub(super) disk: Option<Arc<Disk>>,
     pub(super) process: Mutex<Option<Supervised>>,
@@ -89,7 +92,8 @@ impl MemberRunner for LocalMember {
         let Some(turn) = &self.start_turn else { return self.launch(lifecycle).await };
         let _turn = turn.lock().await;
         self.launch(lifecycle).await?;
-        lifecycle.await_response(&Endpoint::Unix(self.directory.join(PEER_SOCKET))).await;
+        let Access { endpoint, security } = self.peer_access();
+        lifecycle.await_response(&endpoint, &security).await;
         Ok(())
     }
 
@@ -201,6 +205,12 @@ impl Recovery for LocalMember {
 }
 
 impl LocalMember {
+    /// Where it listens for its peers.
+    pub(super) fn peer_access(&self) -> Access {
+        let socket = || Access { endpoint: Endpoint::Unix(self.directory.join(PEER_SOCKET)), security: Security::default() };
+        self.peer_port.as_ref().map_or_else(socket, PeerPort::access)
+    }
+
     async fn launch(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         // A killed member leaves its sockets behind, and binding fails while they are there.
         for socket in [PEER_SOCKET, CLIENT_SOCKET, PRIVATE_SOCKET].map(|name| self.directory.join(name)) {

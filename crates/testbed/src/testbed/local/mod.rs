@@ -2,12 +2,15 @@
 //!
 //! Each member listens on Unix sockets in its own directory only. Others know it by a link proxy of ours on 127.0.0.1,
 //! which holds its port from the start to the end of the testbed. Where no fault shapes the links between members, they know each
-//! other by their sockets instead: a proxy costs processor time for every message of raft.
+//! other by their sockets instead: a proxy costs processor time for every message of raft. Members that use TLS with each other
+//! listen for their peers on 127.0.0.1, without a proxy.
 
 mod certificates;
 mod member;
+mod peer_port;
 
 use std::fs;
+use std::net::IpAddr;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,8 +25,9 @@ pub use super::host::disk::Disk;
 pub use super::host::{disk, scratch, supervisor};
 
 use member::LocalMember;
+use peer_port::PeerPort;
 use ticketcd_base::terminal::announce;
-use ticketcd_client::etcd::Endpoint;
+use ticketcd_client::etcd::{Endpoint, Security};
 use ticketcd_client::record::Sink;
 
 use super::flags::Setting;
@@ -45,7 +49,8 @@ pub fn capabilities(cluster: &Cluster) -> Capabilities {
     // A simple token names a Raft index, and a restored member keeps requests waiting until it has reached that index again. The checks of
     // Raft follow one log, which a restore replaces.
     let can_restore = (!cluster.auth || cluster.jwt) && !cluster.record_protocol;
-    let own = cluster.own_capabilities().with(Capability::StorageFaults, disk::is_possible());
+    let own =
+        cluster.own_capabilities().with(Capability::StorageFaults, disk::is_possible()).with(Capability::ShapePeerLinks, !cluster.peer_tls);
     own.with(Capability::Restore, can_restore).with(Capability::Corrupt, cluster.corruption_check_period().is_some())
 }
 
@@ -70,8 +75,7 @@ pub struct LocalOptions {
     pub etcd: PerMember<EtcdBinary>,
     /// What they begin with; nothing by default.
     pub snapshot: Option<Arc<Snapshot>>,
-    /// How many members there are, and their settings. With TLS, only clients use it: members reach each other by Unix sockets, on which
-    /// etcd offers none.
+    /// How many members there are, and their settings.
     pub cluster: Cluster,
     pub start: StartOptions,
     /// Where each member gets its own directory with data and sockets. When it is not given, it is a directory that is removed
@@ -149,14 +153,13 @@ fn describe(builds: &[EtcdBinary]) -> EtcdInfo {
 /// When a process cannot be started or a port cannot be bound.
 pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, TestbedError> {
     let LocalOptions { etcd, snapshot, cluster, mut start, data_directory } = options;
-    start.shape_peers |= cluster.record_protocol || cluster.has_peer_latency();
+    start.shape_peers = !cluster.peer_tls && (start.shape_peers || cluster.record_protocol || cluster.has_peer_latency());
     start.shape_disks |= cluster.record_protocol && disk::is_possible();
     let mut cleaners = Vec::new();
     let data_directory = scratch::directory(data_directory, &start.supervisor, &mut cleaners)?;
     let log_directory = start.log_directory.unwrap_or_else(|| data_directory.clone());
     let log_directory = scratch::directory(Some(log_directory), &start.supervisor, &mut cleaners)?;
-    let certificates = cluster.tls.then(|| certificates::create(&data_directory.join("certificates"), start.listen)).transpose();
-    let (mut security_flags, mut security) = certificates.map_err(TestbedError::io("create certificates"))?.unwrap_or_default();
+    let Tls { flags: mut security_flags, client: mut security, peer_ports } = Tls::set_up(&cluster, &data_directory, start.listen)?;
     security.user = cluster.auth.then(|| new_user(snapshot.as_deref()));
     if cluster.jwt {
         let flag = jwt_flag(&data_directory, cluster.jwt_method.unwrap_or_default());
@@ -174,9 +177,10 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
         }
         client_proxies.push(start_proxy(Side::Clients, *index, start.listen, Endpoint::Unix(clients), &links).await?);
     }
-    let peer_url = |index: &MemberIndex| match peer_proxies.get(index.index()) {
-        Some(proxy) => proxy.url(),
-        None => format!("unix://{}", peer_link(*index)),
+    let peer_url = |index: &MemberIndex| match (peer_proxies.get(index.index()), peer_ports.get(index.index())) {
+        (Some(proxy), _) => proxy.url(),
+        (None, Some(port)) => port.url.clone(),
+        (None, None) => format!("unix://{}", peer_link(*index)),
     };
     let founders = if cluster.grows { 1 } else { indices.len() };
     let names: Vec<_> = indices.iter().map(|index| (index.name(), peer_url(index))).collect();
@@ -184,16 +188,19 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     // wait for the others' timeouts.
     let start_turn = (cluster.gate("InitialCorruptCheck") == Some(true)).then(Arc::default);
     let mut members = Vec::new();
+    let mut peer_accesses = Vec::new();
+    let mut peer_ports = peer_ports.into_iter();
     for (index, proxy) in indices.iter().zip(&client_proxies) {
+        let peer_port = peer_ports.next();
         let (directory, log) = (directory(index), log_directory.join(format!("{}.log", index.name())));
         fs::create_dir_all(&directory).map_err(TestbedError::io(format!("create {}", directory.display())))?;
         let advertised_url = format!("{}://{}", if cluster.tls { "https" } else { "http" }, proxy.address());
         let setting = Setting {
             name: index.name(),
             data_directory: DATA,
-            listen_peer_url: format!("unix://{PEER_SOCKET}"),
+            listen_peer_url: peer_port.as_ref().map_or_else(|| format!("unix://{PEER_SOCKET}"), |port| port.url.clone()),
             listen_client_url: format!("{}://{CLIENT_SOCKET}", if cluster.tls { "unixs" } else { "unix" }),
-            peer_url: peer_url(index),
+            peer_url: names[index.index()].1.clone(),
             client_url: start.listed_urls.get(index.index()).unwrap_or(&advertised_url).clone(),
             members: names[..founders].to_vec(),
             joins: false,
@@ -222,18 +229,20 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
             etcd: Mutex::new(etcd.of(index.index()).cloned().ok_or(TestbedError::NoEtcd(*index))?),
             setting: Mutex::new(setting),
             all_members: names.clone(),
+            peer_port,
             disk: disk.map(Arc::new),
             process: Mutex::default(),
             start_turn: start_turn.clone(),
             is_forced: false.into(),
         };
+        peer_accesses.push(runner.peer_access());
         let load = Access { endpoint: shaped.unwrap_or_else(|| harness.endpoint.clone()), security: security.clone() };
         let (lifecycle, runner) = (Lifecycle::new(*index, sink.clone(), 0), Box::new(runner));
         members.push(Arc::new(Member { lifecycle, runner, load, harness, advertised_url, log: Some(log), starting: Default::default() }));
     }
-    for member in members.iter().take(founders) {
+    for (member, peer) in members.iter().zip(&peer_accesses).take(founders) {
         member.start().await?;
-        member.lifecycle.await_response(&Endpoint::Unix(directory(&member.index()).join(PEER_SOCKET))).await;
+        member.lifecycle.await_response(&peer.endpoint, &peer.security).await;
     }
     Ok(Testbed {
         demands_user: cluster.auth.into(),
@@ -242,6 +251,36 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
         cleaners: Mutex::new(cleaners),
         ..Testbed::new(members, links, capabilities(&cluster))
     })
+}
+
+/// What a cluster needs for TLS with its clients and between its members. It is empty without TLS.
+#[derive(Default)]
+struct Tls {
+    flags: Vec<String>,
+    client: Security,
+    /// One for each member, if they use TLS with each other.
+    peer_ports: Vec<PeerPort>,
+}
+
+impl Tls {
+    fn set_up(cluster: &Cluster, data_directory: &Path, listen: IpAddr) -> Result<Self, TestbedError> {
+        let mut tls = Self::default();
+        if !cluster.tls && !cluster.peer_tls {
+            return Ok(tls);
+        }
+        let certificates = certificates::create(&data_directory.join("certificates"), listen);
+        let certificates = certificates.map_err(TestbedError::io("create certificates"))?;
+        if cluster.peer_tls {
+            tls.flags.extend(certificates.flags(Side::Peers));
+            let ports: Result<_, _> = (0..cluster.members).map(|_| PeerPort::reserve(&certificates.client)).collect();
+            tls.peer_ports = ports.map_err(TestbedError::io("reserve a port for TLS between members"))?;
+        }
+        if cluster.tls {
+            tls.flags.extend(certificates.flags(Side::Clients));
+            tls.client = certificates.client;
+        }
+        Ok(tls)
+    }
 }
 
 /// The name and the password of the user who may do everything in a run. The `root` of a snapshot stays as it is.

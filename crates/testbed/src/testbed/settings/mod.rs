@@ -153,6 +153,10 @@ pub struct Cluster {
     /// run starts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tls: bool,
+    /// Make members use TLS with each other, and require certificates from their peers (`"local"` backend only). ticketcd then cannot
+    /// see their traffic, which rules out `record_protocol`, latency between members and partitions.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub peer_tls: bool,
     /// Make members require a user and password (`"local"` backend only). Each run generates a new password.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub auth: bool,
@@ -168,7 +172,7 @@ pub struct Cluster {
     pub grows: bool,
     /// After the load, send every kind of valid request through every member for the `availability` check (`"local"` backend only). The
     /// requests include a compaction, a defragmentation, and changes to users and members. A member that a partition isolates is also asked
-    /// for `/livez` and `/readyz`.
+    /// for `/livez` and `/readyz`, and each audit is followed by reads of old revisions.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub check_availability: bool,
     /// After the audit, send this many requests that are generated from etcd's protobuf schema, for the `availability` check (`"local"`
@@ -215,6 +219,7 @@ impl Default for Cluster {
             external: None,
             kubernetes: None,
             tls: false,
+            peer_tls: false,
             auth: false,
             jwt: false,
             jwt_method: None,
@@ -453,9 +458,16 @@ impl Cluster {
         }
         refuse(&[("jwt", self.jwt && !self.auth)], "has no effect without authentication", "set cluster.auth = true")?;
         refuse(&[("jwt_method", self.jwt_method.is_some() && !self.jwt)], "has no effect on simple tokens", "set cluster.jwt = true")?;
+        let hides_peers = [("peer_tls", self.peer_tls && (self.record_protocol || self.has_peer_latency()))];
+        refuse(&hides_peers, "keeps ticketcd from recording or delaying the traffic between members", "omit one of these settings")?;
         if self.backend != Backend::Local {
-            let of_processes =
-                [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some()), ("record_protocol", self.record_protocol)];
+            let of_processes = [
+                ("tls", self.tls),
+                ("peer_tls", self.peer_tls),
+                ("auth", self.auth),
+                ("snapshot", self.snapshot.is_some()),
+                ("record_protocol", self.record_protocol),
+            ];
             refuse(&[&of_processes[..], &of_new_members].concat(), "is for the backend \"local\" only", "omit it")?;
         }
         span("cluster.election_timeout", self.election_timeout, limits::ELECTION_TIMEOUT_MAX)?;
