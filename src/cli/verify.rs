@@ -50,7 +50,7 @@ const JOBS_MAX: u8 = 8;
 const BEYOND_THE_SUITE: &str = "The suite never uses cluster discovery, users from client certificates, or the gRPC proxy. It does \
      not test upgrades either; `ticketcd rehearse` does.";
 
-const ONLY_LOCAL: &str = "Availability, generated requests, other configurations, crash points, recovery procedures, the rush, permissions, the election API, membership changes and \
+const ONLY_LOCAL: &str = "Availability, generated requests, other configurations, crash points, recovery procedures, the rush, the quota, TLS, permissions, the election API, membership changes and \
      the canaries were not tested, because they need the local backend.";
 
 /// Check whether a build of etcd keeps its guarantees.

@@ -19,6 +19,8 @@ pub fn nearest(scenario: &Scenario, result: &RunResult, check: &str, kind: &str)
         let canary = other.canary.as_ref()?;
         let bug = KnownBug::named(&canary.bug)?;
         let is_possible = result.etcd.release().is_some_and(|release| bug.is_in(release)) && features::can_meet(scenario, bug);
+        // Any other run withholds the requests that such a canary generates.
+        let is_possible = is_possible && (other.cluster.generated_requests.is_none() || other.name == scenario.name);
         let theirs = exercised(other, result.seed);
         let in_common = own.intersection(&theirs).count() as f64 / own.union(&theirs).count().max(1) as f64;
         (is_possible && is_shown_by(canary, bug, check, kind, &result.checks)).then_some((bug, in_common))

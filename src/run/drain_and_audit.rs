@@ -9,7 +9,7 @@ use ticketcd_client::etcd::Client;
 use ticketcd_client::etcd::audit::{Paging, audit, audit_under_prefix};
 use ticketcd_client::etcd::barrier::barrier;
 use ticketcd_client::etcd::maintainer::Maintainer;
-use ticketcd_client::etcd::old_revisions::read_old_revisions;
+use ticketcd_client::etcd::probe::Probe;
 use ticketcd_client::etcd::roll_call::{LOST_AFTER, await_loss, is_any_lost, is_majority_lost};
 use ticketcd_client::record::outstanding::{GivenUp, LastWrite};
 use ticketcd_history::audit::AuditStage;
@@ -95,22 +95,24 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
         return Ok(());
     }
     audit(AuditStage::Healed, &context.direct, &paging, &context.sink).await;
-    read_the_past(context).await;
     if context.testbed.capabilities().restarts_for_audit {
         let paging = paging_with_progress(context);
         restart_all(context).await?;
-        warn("after restarting all members", catch_up(context).await);
+        let caught_up = catch_up(context).await;
+        warn("after restarting all members", caught_up.as_ref());
         audit(AuditStage::Restarted, &context.direct, &paging, &context.sink).await;
-        read_the_past(context).await;
+        if caught_up.is_ok() {
+            probe_rebuilt_indexes(context).await;
+        }
     }
     Ok(())
 }
 
-/// Reads old revisions through every member, in a run with probes. A benchmark is spared them, because checking one sorts all keys.
-async fn read_the_past(context: &RunContext<'_>) {
+/// Repeats the probe of old revisions once every member has restarted. It follows the audit, because a failed probe writes.
+async fn probe_rebuilt_indexes(context: &RunContext<'_>) {
     if context.scenario.cluster.check_availability && !context.is_hurried() {
-        let collected = context.collectors.collector_progress();
-        read_old_revisions(&context.direct, collected.newest(), collected.compacted(), &context.sink).await;
+        let probe = Probe::OldRevisions(context.collectors.collector_progress().compacted());
+        prober(context.setup, context.direct.clone(), &context.sink).probe_each_member(&probe).await;
     }
 }
 

@@ -32,8 +32,10 @@ pub(super) async fn stop_stuck_members(context: &RunContext<'_>) {
     }
     let patience = HUNG_AFTER + context.testbed.loading_time();
     if context.setup.violated.is_cancelled() {
-        for member in stuck_beside_quorum(context, context.sink.stretched(patience)).await {
-            stop(context, member, "is stuck and the run has already found a violation").await;
+        let patience = context.sink.stretched(patience);
+        let why = format!("has made no progress for {} s and the run has already found a violation", patience.as_secs());
+        for member in stuck_beside_quorum(context, patience).await {
+            stop(context, member, &why).await;
         }
     }
     if context.is_unrecovered.load(Ordering::Relaxed) {

@@ -128,7 +128,7 @@ fn available(inject: &Inject, when: Option<&Trigger>, testbed: &Capabilities) ->
 }
 
 /// Whether a fault has a target in a cluster of this size. A mistake in its settings is none here: it is reported with its place.
-fn fits(inject: &Inject, members: u8) -> Result<(), Unavailable> {
+pub(super) fn fits(inject: &Inject, members: u8) -> Result<(), Unavailable> {
     match check_fault("fault", inject, members) {
         Err(problem) if check_fault("fault", inject, *limits::MEMBERS.end()).is_ok() => Err(problem.message),
         _ => Ok(()),

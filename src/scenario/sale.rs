@@ -13,7 +13,7 @@ use ticketcd_testbed::testbed::Backend;
 
 use super::implied::is_chosen_by_user;
 use super::types::ScheduledFault;
-use super::{Override, Scenario, ScenarioError, Source};
+use super::{Override, Scenario, ScenarioError, Source, available};
 
 /// How long purchases wait for a fault, besides the planned length of a fault that it follows. It allows for a few elections, or for a
 /// member's restart.
@@ -88,12 +88,15 @@ impl Scenario {
 
         let (duration, has_total, has_drivers) = (self.load.duration, self.load.total.is_some(), self.load.drivers.is_some());
         let is_existing = self.cluster.exists();
+        let members = self.cluster.members;
         self.skip_faults(|fault| match fault.inject {
             _ if !fault.optional => None,
             _ if fault.may_miss && (has_total || fault.at >= duration) => Some("the load leaves no time for it".to_owned()),
             Inject::LoseResponses(_) if has_drivers => Some("it cannot reach the buyers of drivers".to_owned()),
             Inject::LoseResponses(_) if is_existing => Some("its failures would count against an existing cluster".to_owned()),
-            _ => None,
+            // How many members an existing cluster has is known later.
+            _ if is_existing => None,
+            _ => available::fits(&fault.inject, members).err(),
         });
     }
 }

@@ -1,10 +1,16 @@
 //! The mechanisms of `verify` on a correct etcd: crash points, availability probes, slow applies and the minimum of operations.
 //! `seeded_bugs.rs` shows that they detect bugs.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
+use ticketcd_history::call::Invoke;
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::request::Request;
+use ticketcd_history::run_dir::RunDir;
 
 use crate::support::{Output, Prerequisite, Ticketcd, Until, find_check, newest_of_line, require, ticketcd};
 
@@ -141,8 +147,8 @@ fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
     let scratch = directory.path().join("a=b,c");
     fs::create_dir(&scratch).unwrap();
     let result = command(directory.path(), &settings).until(BRIEF_LOAD).env("TMPDIR", scratch).run().expect_code(0).json();
-    // Fourteen probes through each member, and two for each member that joined.
-    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 14 * 3 + 2 * 2);
+    // Fifteen probes through each member, one more after its restart, and two for each member that joined.
+    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 16 * 3 + 2 * 2);
     assert!(logged(directory.path(), "promote member") >= 2);
     assert!(fs::read_to_string(directory.path().join("run/members/m3.log")).unwrap().contains("--auth-token=jwt"));
 }
@@ -162,6 +168,25 @@ fn a_member_that_is_told_to_compact_slowly_is_not_accused() {
     assert_eq!(find_check(&result, "availability")["evidence"]["failed_attempts"], 0);
 }
 
+#[test]
+fn old_revisions_are_read_through_every_member_after_its_last_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let result = command(directory.path(), &["cluster.check_availability=true"]).until(BRIEF_LOAD).run().expect_code(0).json();
+    assert_eq!(find_check(&result, "reads")["evidence"]["ranges_too_old"], 0);
+    let events = HistoryReader::open(&RunDir::new(&directory.path().join("run")).history()).unwrap().map(Result::unwrap);
+    let mut old_reads = BTreeMap::new();
+    for event in events {
+        match event {
+            Event::Member(started) => drop(old_reads.insert(started.member, 0)),
+            Event::Invoke(Invoke { member, request: Request::Range(range), .. }) if range.revision > 0 => {
+                *old_reads.entry(member).or_default() += 1;
+            }
+            _ => {}
+        }
+    }
+    assert!(old_reads.len() == 3 && old_reads.values().all(|reads| *reads >= 3), "{old_reads:?}");
+}
+
 /// etcd 3.4 responds to alarm requests without a header.
 #[test]
 fn an_old_release_is_not_accused_of_being_unavailable() {
@@ -170,7 +195,7 @@ fn an_old_release_is_not_accused_of_being_unavailable() {
     let etcd = format!("cluster.etcd={}", old.path.display());
     let settings = [&etcd, "cluster.members=1", "cluster.check_availability=true"];
     let result = command(directory.path(), &settings).until(BRIEF_LOAD).run().expect_code(0).json();
-    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
+    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 12);
 }
 
 /// With the v2 API, etcd 3.5 has neither `/livez` nor `/readyz`.
@@ -180,7 +205,7 @@ fn a_release_with_the_v2_api_is_not_accused_of_being_unavailable() {
     let etcd = format!("cluster.etcd={}", newest_of_line(5).path.display());
     let settings = [&etcd, "cluster.flags=['--enable-v2']", "cluster.members=1", "cluster.check_availability=true"];
     let result = command(directory.path(), &settings).until(BRIEF_LOAD).run().expect_code(0).json();
-    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
+    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 12);
 }
 
 /// A member of 3.4 panics on an entry that it doesn't know.

@@ -61,6 +61,7 @@ mod objectives;
 mod ordinary_user;
 mod own_sale;
 mod pages;
+mod peer_tls;
 mod portable;
 mod protocol;
 mod queries;

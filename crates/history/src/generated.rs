@@ -7,6 +7,8 @@ use crate::coding::recorded;
 
 /// The [`probe`](crate::probe::ProbeAttempt::probe) of the last step, which compares the cluster's state before and after a restart.
 pub const RESTART: &str = "restart";
+/// The name of the probe that asks for the health page after the alarms have changed.
+pub const HEALTH: &str = "/health";
 
 /// A generated request, or the restart that follows the last one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -427,6 +427,7 @@ pub const KNOWN_BUGS: [KnownBug; 58] = [
         .leaving(FollowOnFailures::MemberDown),
     // `Alarm` of etcdserver/apply.go; see docs/findings/alarm-type-destroys-cluster.md.
     bug("etcd/alarm-type", "an alarm of an undefined type makes every member panic", &[Logs], &[(6, 0)])
+        .since(&[(5, 0)])
         .recognised_by("undefined_alarm_type")
         .leaving(FollowOnFailures::MemberDown),
     // The same function; see docs/findings/second-alarm-lifts-the-first.md.

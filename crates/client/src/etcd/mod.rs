@@ -21,7 +21,6 @@ pub mod isolation;
 mod lock_queue;
 pub mod maintainer;
 pub mod metrics;
-pub mod old_revisions;
 pub mod overload;
 pub mod page;
 pub mod probe;

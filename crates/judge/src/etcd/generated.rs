@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ticketcd_history::generated::{Effect, GeneratedRequest, RESTART, Reply, Validity};
+use ticketcd_history::generated::{Effect, GeneratedRequest, HEALTH, RESTART, Reply, Validity};
 use ticketcd_history::probe::ProbeAttempt;
 
 use crate::core::anomalies::{Anomalies, evidence};
@@ -55,7 +55,7 @@ impl GeneratedRequests {
         self.has_begun = true;
         let is_restart = attempt.probe == RESTART;
         self.has_restarted |= is_restart;
-        if !is_restart {
+        if !is_restart && attempt.probe != HEALTH {
             self.count(&attempt.probe, request);
         }
         let text = &request.text;

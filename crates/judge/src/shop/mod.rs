@@ -42,7 +42,7 @@ const SHOP_CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("all keys of the shop are under the prefix"),
 };
 
-const NO_SINGLE_LOG: &str = "The members do not agree on one history, so there is no single log to replay.";
+const NO_SINGLE_LOG: &str = "What the members delivered and what they hold do not form one history, so there is no single log to replay.";
 
 /// Whether a run had any purchase attempts. Searches alone do not test a promise about sales, but only a complete record shows
 /// that there was nothing else.

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use ticketcd_base::settings::types::Canary;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_judge::etcd::availability;
 use ticketcd_judge::etcd::{logs, recovery};
 use ticketcd_judge::known_bugs::{KnownBug, outdated_table_remark};
 
@@ -118,7 +119,9 @@ impl Outcome {
         // The open rest of etcd#15247 can look exactly like the bug itself.
         let is_masked =
             result.checks.iter().filter(is_own).flat_map(causes).any(|group| group.known_bug.as_deref() == Some("etcd/resumed-leader"));
-        if has_evidence && !is_masked && !result.stopped_early && result.verdict != RunVerdict::Invalid {
+        // Clean logs prove nothing if the canary's generated requests were not sent.
+        let lacks_requests = result.finding(&availability::CHECK).is_some_and(|finding| finding.verdict == Verdict::Unknown);
+        if has_evidence && !lacks_requests && !is_masked && !result.stopped_early && result.verdict != RunVerdict::Invalid {
             Self::NotShown
         } else {
             Self::NoEvidence

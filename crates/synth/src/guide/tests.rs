@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/cluster/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users, elections or scripts: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 81] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 91] = [
     ("conservation", "abandoned_reservation"),
     ("ledger", "unreadable_value"),
     ("refusal", "stopped_selling"),
@@ -87,6 +87,16 @@ const WITHOUT_EXAMPLE: [(&str, &str); 81] = [
     ("replicas", "different_auth"),
     ("replicas", "different_alarms"),
     ("ledger", "blocked_seat"),
+    ("availability", "valid_request_rejected"),
+    ("availability", "invalid_request_accepted"),
+    ("availability", "wrong_effect"),
+    ("availability", "changed_by_restart"),
+    ("logs", "peer_urls_unchecked"),
+    ("logs", "ignored_value_deleted"),
+    ("logs", "name_too_long"),
+    ("logs", "undefined_alarm_action"),
+    ("logs", "undefined_alarm_type"),
+    ("logs", "undefined_sort_target"),
 ];
 
 #[test]

@@ -21,7 +21,7 @@ use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use ticketcd_base::settings::streams::stream;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::Event;
-use ticketcd_history::generated::{Effect, GeneratedRequest, RESTART, Reply, Validity};
+use ticketcd_history::generated::{Effect, GeneratedRequest, HEALTH, RESTART, Reply, Validity};
 use ticketcd_history::known_bugs::{KnownBug, serious_bugs};
 use ticketcd_history::probe::ProbeAttempt;
 use ticketcd_history::version::{ReleaseLine, Version};
@@ -74,7 +74,6 @@ pub struct Generator<'run> {
     values: Values,
     /// The trigger that a canary is looking for.
     wanted: Option<&'static Trigger>,
-    generated: u32,
     lost: u32,
 }
 
@@ -93,7 +92,6 @@ impl<'run> Generator<'run> {
             model: Model::new(plan.limits, line, plan.compacts_itself),
             values: Values::new(stream(plan.seed, "generated requests", 0)),
             wanted: TRIGGERS.iter().find(|trigger| plan.canary.as_deref() == Some(trigger.bug)),
-            generated: 0,
             lost: 0,
         }
     }
@@ -156,13 +154,15 @@ impl<'run> Generator<'run> {
 
     async fn send_rounds(&mut self) -> ControlFlow<()> {
         let mut rounds = Rounds::new(&self.plan.limits, &mut self.values.random);
-        while self.generated < self.plan.requests {
+        let mut turns = 0;
+        while turns < self.plan.requests {
             for batch in rounds.next_round(&mut self.values.random) {
                 self.begin_batch().await?;
                 for turn in batch {
-                    if self.generated >= self.plan.requests {
+                    if turns >= self.plan.requests {
                         return Continue(());
                     }
+                    turns += 1;
                     let request = self.values.request(turn.rpc, turn.extreme.as_ref(), &self.model);
                     self.explore(&request).await?;
                 }
@@ -174,6 +174,7 @@ impl<'run> Generator<'run> {
     /// Sends requests that meet a trigger. While none does, it sends valid ones, which may lead to the state that the trigger needs.
     async fn send_triggers(&mut self, trigger: &Trigger) -> ControlFlow<()> {
         let rpcs = Vec::from_iter(trigger.methods.iter().map(|method| Request::new(method).rpc));
+        let mut is_any_met = false;
         for _ in 0..self.plan.requests {
             self.begin_batch().await?;
             let mut chosen = None;
@@ -181,6 +182,7 @@ impl<'run> Generator<'run> {
                 let Some(rpc) = rpcs.choose(&mut self.values.random) else { break };
                 let candidate = self.values.request(rpc, None, &self.model);
                 if trigger.is_met_by(&candidate, &self.model) {
+                    is_any_met = true;
                     chosen = Some(candidate);
                     break;
                 }
@@ -193,7 +195,11 @@ impl<'run> Generator<'run> {
                 self.send_judged(&request).await?;
             }
         }
-        Continue(())
+        if is_any_met {
+            return Continue(());
+        }
+        let effect = Effect::Unknown { reason: format!("none of the candidates would have triggered {}", trigger.bug) };
+        self.record(MemberIndex(0), "Range", unjudged("the audit".to_owned(), Reply::Withheld, effect)).await
     }
 
     /// Undoes what would make most requests fail, and provides keys to read.
@@ -241,7 +247,7 @@ impl<'run> Generator<'run> {
                 let member = self.any_member();
                 let reply = self.members.health(member, &path).await;
                 let asked = GeneratedRequest { validity: validity_of(rule), ..unjudged(format!("GET {path}"), reply, Effect::Consistent) };
-                self.record(member, "/health", asked).await?;
+                self.record(member, HEALTH, asked).await?;
             }
         }
         Continue(has_changed)
@@ -250,7 +256,6 @@ impl<'run> Generator<'run> {
     /// Sends a request, unless it is disruptive or triggers a known bug, and records what came of it. Returns whether it succeeded.
     async fn send_judged(&mut self, request: &Request) -> ControlFlow<(), bool> {
         self.tidy(Model::revoke_expiring_lease).await?;
-        self.generated += 1;
         let rule = self.model.rule(request);
         if rule == Rule::Disruptive {
             return Continue(false);
@@ -312,6 +317,8 @@ impl<'run> Generator<'run> {
                 Err(Failure::Lost(error)) => {
                     self.lost += 1;
                     self.members.outlast_lost_request().await;
+                    // This read goes through the log, so it waits for a request that is still there.
+                    let _ = self.members.send(member, &Request::new("Alarm"), ETCD_TIMEOUT).await;
                     return Err(Failure::Lost(error));
                 }
                 result => return result,

@@ -69,3 +69,21 @@ impl Method {
         turns
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_base::settings::streams::stream;
+
+    use super::*;
+    use crate::etcd::generated::tests::LIMITS;
+
+    #[test]
+    fn verify_sends_enough_requests_to_try_every_extreme() {
+        let mut random = stream(1, "rounds", 0);
+        let mut rounds = Rounds::new(&LIMITS, &mut random);
+        let turns = (0..ROUNDS_PER_SWEEP).flat_map(|_| rounds.next_round(&mut random)).flatten().count();
+        let scenario = include_str!("../../../../../scenarios/verify/requests.toml");
+        let planned = scenario.lines().find_map(|line| line.strip_prefix("generated_requests = ")).unwrap().replace('_', "");
+        assert!(turns <= planned.parse().unwrap(), "a sweep takes {turns} requests");
+    }
+}

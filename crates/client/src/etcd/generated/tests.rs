@@ -9,7 +9,7 @@ use super::state::{Alarm, Member, Stored};
 use super::*;
 use crate::etcd::probe::ABSENT_LEARNER;
 
-const LIMITS: Limits = Limits {
+pub(super) const LIMITS: Limits = Limits {
     request_bytes: 100_000,
     txn_operations: 8,
     has_gateway: false,

@@ -5,6 +5,7 @@
 mod compaction;
 mod forgery;
 mod http;
+mod old_revisions;
 mod requests;
 mod watches;
 
@@ -63,6 +64,8 @@ pub enum Probe {
     Maintenance,
     /// A physical compaction at this revision.
     Compaction(Revision),
+    /// Reads of old revisions, back to this one.
+    OldRevisions(Revision),
     LargeValue,
     Http,
     /// `/livez` and `/readyz`.
@@ -85,10 +88,11 @@ pub enum Probe {
 
 impl Probe {
     /// The probes that leave a cluster as they found it, apart from a compaction at this revision. `Keys` deletes the large value.
-    fn all(compact_at: Revision) -> [Self; 14] {
+    fn all(compact_at: Revision) -> [Self; 15] {
         [
             Self::Maintenance,
             Self::Compaction(compact_at),
+            Self::OldRevisions(compact_at),
             Self::LargeValue,
             Self::Http,
             Self::HealthPages,
@@ -114,6 +118,7 @@ impl Probe {
         match self {
             Self::Maintenance => "maintenance",
             Self::Compaction(_) => "compaction",
+            Self::OldRevisions(_) => "old revisions",
             Self::LargeValue => "large value",
             Self::Http => "HTTP",
             Self::HealthPages => "liveness and readiness",
@@ -135,6 +140,7 @@ impl Probe {
         match self {
             Self::Maintenance => session.maintenance().await,
             Self::Compaction(revision) => session.compaction(*revision).await,
+            Self::OldRevisions(compacted) => session.old_revisions(*compacted).await,
             Self::LargeValue => session.large_value().await,
             Self::Http => session.http().await,
             Self::HealthPages => session.health_pages().await,
@@ -184,7 +190,8 @@ impl Prober {
         }
     }
 
-    async fn probe_each_member(&self, probe: &Probe) -> bool {
+    /// Sends a probe through every member, and returns whether it succeeded on all of them.
+    pub async fn probe_each_member(&self, probe: &Probe) -> bool {
         if probe.is_concurrent() {
             let through = |member, _| {
                 let (prober, probe) = (self.clone(), probe.clone());
@@ -230,7 +237,7 @@ impl Prober {
     /// The extra time for a probe that gives etcd much work. A slow machine delays such a probe far more than it delays the controls.
     async fn allowance(&self, member: MemberIndex, probe: &Probe) -> Duration {
         let bytes = match probe {
-            Probe::Maintenance | Probe::Compaction(_) => {
+            Probe::Maintenance | Probe::Compaction(_) | Probe::OldRevisions(_) => {
                 self.clients[member.index()].status(CONTROL_TIMEOUT).await.map_or(0, |status| status.database_bytes.unsigned_abs())
             }
             Probe::LargeValue | Probe::Http => self.limits.large_value_bytes() as u64,

@@ -13,11 +13,17 @@ use ticketcd_history::{MemberIndex, Nanos};
 use super::RECOVERY_MAX;
 use crate::etcd::availability::PROMPT;
 
+/// Members are sampled several times a second. After this long without any sample, ticketcd itself has stood still.
+const SAMPLE_GAP_MAX: Nanos = 5_000_000_000;
+
 #[derive(Default)]
 pub(super) struct StuckMembers {
     members: BTreeMap<MemberIndex, Health>,
     in_force: BTreeSet<u32>,
+    /// When the last fault or the last gap in the samples ended.
     last_healed: Nanos,
+    last_sample: Nanos,
+    is_draining: bool,
     /// When a member last took long to respond.
     last_slow_sample: Nanos,
     pub(super) found: BTreeMap<MemberIndex, Stuck>,
@@ -60,17 +66,26 @@ impl StuckMembers {
     pub(super) fn observe(&mut self, event: &Event) {
         match event {
             Event::Member(MemberEvent { member, at, change }) => {
+                // The drain stops a member that it has given up on.
+                if self.is_draining {
+                    self.give_up(*at);
+                }
                 let is_running = matches!(change, MemberChange::Started { .. });
                 self.members.insert(*member, Health { is_running, last_well: *at, ..Health::default() });
             }
             Event::Sample(sample) => self.sample(sample),
             Event::Fault(fault) => self.fault(fault),
+            Event::Phase(began) if began.phase == Phase::Drain => self.is_draining = true,
             Event::Phase(began) if began.phase == Phase::Audit => self.give_up(began.at),
             _ => {}
         }
     }
 
     fn sample(&mut self, sample: &MemberSample) {
+        if sample.at.saturating_sub(self.last_sample) > SAMPLE_GAP_MAX {
+            self.last_healed = sample.at;
+        }
+        self.last_sample = self.last_sample.max(sample.at);
         let highest_index = self.members.values().filter_map(Health::applied_index).max().unwrap_or(0);
         let health = self.members.entry(sample.member).or_default();
         let Some(status) = &sample.status else {
@@ -105,7 +120,8 @@ impl StuckMembers {
     fn give_up(&mut self, now: Nanos) {
         let is_long_ago = |at: Nanos| now.saturating_sub(at) >= RECOVERY_MAX / 2;
         let is_healthy = |health: &&Health| health.applied_index().is_some() && health.last_unwell.is_none_or(is_long_ago);
-        if !self.in_force.is_empty() || !is_long_ago(self.last_slow_sample) {
+        let is_watching = now.saturating_sub(self.last_sample) <= SAMPLE_GAP_MAX;
+        if !is_watching || !self.in_force.is_empty() || !is_long_ago(self.last_slow_sample) {
             return;
         }
         for (member, health) in self.members.iter().filter(|(_, health)| health.is_running) {

@@ -98,6 +98,12 @@ fn silent_after_start(edit: impl FnOnce(&mut Vec<Event>)) -> Finding {
     let end = record.events.pop().unwrap();
     let started = MemberEvent { member: M2, at: RECOVERY_MAX, change: MemberChange::Started { incarnation: 2, pid: 7 } };
     record.events.push(Event::Member(started));
+    for at in (60..120).map(|second| second * RECOVERY_MAX / 60) {
+        for member in (0..3).map(MemberIndex) {
+            let status = (member != M2).then(|| MemberStatus { leader_id: 1, ..MemberStatus::default() });
+            record.events.push(Event::Sample(MemberSample { member, at, status, took: 1 }));
+        }
+    }
     edit(&mut record.events);
     let reason = NotRecovered::Unhealthy { missing: vec![HealthGap::Silent(M2)], waited: RECOVERY_MAX };
     let stage = FaultStage::NotRecovered { actions: Vec::new(), reason };
@@ -117,6 +123,10 @@ fn a_member_that_hangs_at_its_start_is_a_violation_unless_it_had_responded_or_ot
 
 /// For 70 s, the others make progress, and m2 reports what `applied_by_m2` makes of their applied index.
 fn beside_a_quorum(is_under_fault: bool, took: u64, applied_by_m2: fn(u64) -> Option<u64>) -> Finding {
+    judge(&record_beside_a_quorum(is_under_fault, took, applied_by_m2))
+}
+
+fn record_beside_a_quorum(is_under_fault: bool, took: u64, applied_by_m2: fn(u64) -> Option<u64>) -> Record {
     let mut shop = Simulation::new(&Shape::default());
     shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     shop.sample();
@@ -134,7 +144,27 @@ fn beside_a_quorum(is_under_fault: bool, took: u64, applied_by_m2: fn(u64) -> Op
     }
     record.events.push(Event::Phase(PhaseBegan { at: at(70), phase: Phase::Audit }));
     record.info.testbed.members_on_this_host = true;
-    judge(&record)
+    record
+}
+
+#[test]
+fn no_member_is_stuck_because_ticketcd_was_frozen() {
+    for frozen_until in [RECOVERY_MAX + RECOVERY_MAX / 10, u64::MAX] {
+        let mut record = record_beside_a_quorum(false, 1, |_| None);
+        record.events.retain(|event| !matches!(event, Event::Sample(sample) if (RECOVERY_MAX / 20..frozen_until).contains(&sample.at)));
+        assert_eq!(judge(&record).anomalies, []);
+    }
+}
+
+#[test]
+fn a_stuck_member_is_reported_although_the_drain_stops_it() {
+    let mut record = record_beside_a_quorum(false, 1, |_| None);
+    let audit = record.events.pop().unwrap();
+    let at = RECOVERY_MAX + RECOVERY_MAX / 6;
+    let stopped = MemberChange::Exited { exit: ProcessExit::Signal(9), expected: true };
+    record.events.push(Event::Phase(PhaseBegan { at, phase: Phase::Drain }));
+    record.events.extend([Event::Member(MemberEvent { member: M2, at, change: stopped }), audit]);
+    assert_eq!(verdict(&judge(&record)), (Verdict::Violation, vec!["stuck_member"]));
 }
 
 #[test]

@@ -41,7 +41,7 @@ impl Ledger {
             let kind = kind.to_text();
             let why = if cancelled[&first.member].binary_search(order).is_ok() { "was cancelled" } else { "is not stored with that seat" };
             let explanation = vec![
-                format!("In the end, {kind} seat {seat} of event {event} is taken on {}, so nobody can buy it.", members.join(", ")),
+                format!("In the end, {kind} seat {seat} of event {event} is taken on {}, so nobody can buy it there.", members.join(", ")),
                 format!("Its key names order {order}, which {why}."),
             ];
             let anomaly = anomaly(Some(first.revision), &[self.keys.seat(event, &kind, seat)], vec![order.clone()], explanation);

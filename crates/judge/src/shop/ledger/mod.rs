@@ -133,10 +133,12 @@ pub static UNREADABLE_VALUE: AnomalyKind = AnomalyKind::new("unreadable_value", 
 pub static WRONG_SEATS: AnomalyKind =
     AnomalyKind::new("wrong_seats", "An order's purchase record, its seat keys and its receipt do not name the same seats.")
         .with_details("Write the seats' keys in the transaction that records the purchase, and confirm the seats that the record lists.");
-pub static BLOCKED_SEAT: AnomalyKind =
-    AnomalyKind::new("blocked_seat", "A seat is taken in a member's final data although no order holds it, so nobody can buy it.")
-        .with_details("This is looked for only if etcd broke a guarantee, and the log does not explain that data.")
-        .proved_by_data();
+pub static BLOCKED_SEAT: AnomalyKind = AnomalyKind::new(
+    "blocked_seat",
+    "A seat is taken in a member's final data although no order holds it, so that member will not sell it.",
+)
+.with_details("This is looked for only if etcd broke a guarantee, and the log does not explain that data.")
+.proved_by_data();
 
 const BASKETS_MAX: usize = 4096;
 

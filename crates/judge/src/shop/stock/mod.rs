@@ -343,6 +343,7 @@ impl StockBook {
             let event = &mut self.events[*touched];
             event.close(revision.revision, revision.at, self.reservations.is_some());
             for ticket in event.tickets.iter_mut().filter(|ticket| ticket.revision == revision.revision) {
+                ticket.is_sell_out_proved |= ticket.sold_out_at.is_some() && !revision.after_hole;
                 match &mut self.reservations {
                     Some(reservations) => reservations.update(&event.id, &ticket.kind, ticket.balance, revision.revision, revision.at),
                     None => ticket.find_conflict(&event.id, revision.at, sender, &self.sightings),

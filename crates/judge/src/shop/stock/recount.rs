@@ -31,6 +31,8 @@ impl StockBook {
                 ticket.sold_by_run = by_run;
                 if by_run > 0 && ticket.total.is_some_and(|total| ticket.sold() >= total) {
                     ticket.sold_out_at = ticket.sold_out_at.or(self.curves.last_sale());
+                } else if !ticket.is_sell_out_proved {
+                    ticket.sold_out_at = None;
                 }
                 sold = sold.saturating_add(ticket.sold_on_record);
                 stock = stock.saturating_add(ticket.total.unwrap_or(0));

@@ -48,6 +48,8 @@ pub(in crate::shop) struct TicketStock {
     others_in_revision: i64,
     /// When its last ticket was sold for the first time.
     pub(in crate::shop) sold_out_at: Option<Nanos>,
+    /// Whether the log was whole up to that sale.
+    pub(super) is_sell_out_proved: bool,
     /// The last sales.
     sales: VecDeque<StockChange>,
     pub(super) conflicts: u64,

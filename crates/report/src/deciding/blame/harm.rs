@@ -145,6 +145,8 @@ fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
     let twice = if number == group.count { "twice" } else { "more than once" };
     // A web shop's books may show only sums. Such an anomaly stands for any number of orders, and its severity is a number of tickets.
     let is_of_sums = cause.is_from_outside(facts) && (group.first.orders.is_empty() || group.last.orders.is_empty());
+    // Only what is found in a member's final data names that member. No write need have caused it.
+    let is_of_final_data = !group.first.members.is_empty() || !group.last.members.is_empty();
     let at_least = |noun| format!("{}{}", if number > 1 { "at least " } else { "" }, counted_were(group.worst.severity, noun));
     match cause {
         _ if is_lower_bound(cause, facts) => format!("at least {seats} sold {twice}"),
@@ -158,7 +160,11 @@ fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
         _ if cause.is(&ledger::DIVERGENT_ORDER) => of_ledger("stored on some members but missing on others"),
         _ if cause.is(&ledger::PHANTOM_ORDER) && is_of_sums => format!("{} sold without an order that explains it", at_least("ticket")),
         _ if cause.is(&ledger::PHANTOM_ORDER) => format!("{orders} stored that no buyer had placed"),
-        _ if cause.is(&ledger::BLOCKED_SEAT) => format!("{seats} blocked by cancelled or missing orders"),
+        _ if cause.is(&ledger::BLOCKED_SEAT) => {
+            let members_recounted = oversell::MEMBERS_RECOUNTED.count_in(facts.checks).unwrap_or(0);
+            let place = if (group.first.members.len() as u64) < members_recounted { " on some members" } else { "" };
+            format!("{seats} blocked by cancelled or missing orders{place}")
+        }
         _ if cause.is(&ledger::ALTERED_ORDER) => format!("{orders} not stored as placed and confirmed"),
         _ if cause.is(&ledger::WRONG_SEATS) => format!("{orders} recorded with the wrong seats"),
         _ if cause.is(&answers::WRONG_AMOUNT) => format!("{orders} charged the wrong amount"),
@@ -179,6 +185,9 @@ fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
         _ if cause.is(&conservation::LOST_UPDATE) => format!("the stock is wrong: one sale overwrote another {}", times(number)),
         _ if cause.is(&conservation::VANISHED_TICKETS) && is_of_sums => {
             format!("the stock of {types} fell by more than the orders explain")
+        }
+        _ if cause.is(&conservation::VANISHED_TICKETS) && is_of_final_data => {
+            "some tickets were neither sold nor left in the end".to_owned()
         }
         _ if cause.is(&conservation::VANISHED_TICKETS) => format!("tickets left the stock in a write that recorded no sale {often}"),
         _ if cause.is(&conservation::SURPLUS_TICKETS) && is_of_sums => format!("the stock of {types} is higher than the orders leave it"),

@@ -16,8 +16,16 @@ use crate::numbers::seconds;
 
 const REPORT_IT: &str = "Repeat the run with the same seed to see whether it happens again. To report the bug, attach the run directory.";
 
-const CHECKS_OF_RESPONSES: [CheckName; 5] =
-    [CheckName::RealTime, CheckName::Reads, CheckName::Serializable, CheckName::Sessions, CheckName::Branch];
+const CHECKS_OF_RESPONSES: [CheckName; 8] = [
+    CheckName::RealTime,
+    CheckName::Reads,
+    CheckName::Serializable,
+    CheckName::Sessions,
+    CheckName::Branch,
+    CheckName::Responses,
+    CheckName::Errors,
+    CheckName::Watch,
+];
 const CHECKS_OF_DATA: [CheckName; 2] = [CheckName::Replicas, CheckName::Authorship];
 
 /// The conclusion if the whole cluster went back in time. Every check fails then, but that need not be a bug of etcd.

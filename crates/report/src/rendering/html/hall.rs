@@ -14,6 +14,7 @@ use ticketcd_history::{Nanos, seconds};
 use ticketcd_judge::core::verdict::{HallSales, Place, TicketSales, Verdict};
 use ticketcd_judge::shop::oversell::{self, SEATS_SOLD_TWICE};
 
+use crate::deciding::blame::harm::{seats_sold_twice, tickets_sold};
 use crate::deciding::build::Report;
 use crate::measuring::windows::Timeline;
 use crate::numbers::{self, count, counted, counted_were};
@@ -85,6 +86,14 @@ impl HallPlan {
             return None;
         }
         let mut plan = Self::new(sales, sold_twice, &statistics.timeline)?;
+        // After a divergence, the drawing shows one member's seats, but the title must agree with the headline.
+        if oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some() {
+            let sold = tickets_sold(result, sales.sold).ok()?;
+            plan.title = match seats_sold_twice(result) {
+                Some(seats) => format!("Sold more than once: {seats} of {}", count(sales.stock)),
+                None => format!("{sold} of {} sold", counted(sales.stock, "seat")),
+            };
+        }
         let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);
         plan.sentences.extend(doubt.map(|reason| printable::text(reason).into_owned()));
         plan.sentences.extend(super::sale::caveat(result).filter(|_| sold_twice == 0));

@@ -16,7 +16,7 @@ use super::axis::{Axis, Scale, number};
 use super::chart::Band;
 use super::faults;
 use super::swimlanes::{Span, Swimlane};
-use crate::deciding::blame::harm::behind_tickets_sold;
+use crate::deciding::blame::harm::{behind_tickets_sold, tickets_sold};
 use crate::deciding::build::Report;
 use crate::deciding::long_run::FAULTS_MAX;
 use crate::deciding::result::RunResult;
@@ -87,6 +87,9 @@ impl SaleChart {
         let confirmed = confirmed.and_then(|group| group.first.at_seconds);
         let double_sale = confirmed.filter(|at| stored.is_none_or(|stored| at + LOG_LAG_SECONDS < stored)).or(stored);
         let mut chart = Self::new(sales, worst, double_sale, &statistics.timeline, ended)?;
+        if worst.is_none() && oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some() {
+            chart.title = format!("{} of {} sold", tickets_sold(result, sales.sold).ok()?, counted(sales.stock, "ticket"));
+        }
         chart.sentences.extend(caveat(result).filter(|_| worst.is_none()));
         let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);
         chart.sentences.extend(doubt.map(|reason| printable::text(reason).into_owned()));

@@ -171,12 +171,13 @@ pub struct Cluster {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub grows: bool,
     /// After the load, send every kind of valid request through every member for the `availability` check (`"local"` backend only). The
-    /// requests include a compaction, a defragmentation, and changes to users and members. A member that a partition isolates is also asked
-    /// for `/livez` and `/readyz`, and each audit is followed by reads of old revisions.
+    /// requests include reads of old revisions, a compaction, a defragmentation, and changes to users and members. A member that a partition
+    /// isolates is also asked for `/livez` and `/readyz`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub check_availability: bool,
     /// After the audit, send this many requests that are generated from etcd's protobuf schema, for the `availability` check (`"local"`
-    /// backend only). They cover every method, with empty, huge and negative values, and can destroy the cluster.
+    /// backend only). They cover every method, with empty, huge and negative values, and can destroy the cluster. Requests that prepare or
+    /// repeat them come on top.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000000))]
     pub generated_requests: Option<u32>,

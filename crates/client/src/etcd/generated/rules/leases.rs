@@ -90,7 +90,7 @@ impl Model {
                 }
             }
             "Unlock" => self.delete(|key, _| request.bytes("key") == key),
-            // The check `exclusion` judges the keys of locks and elections.
+            // The model does not predict these keys. The workload `coordination` tests what locks and elections do.
             _ if opens_session(request) => {
                 self.state.keys.clone_from(&found.keys);
                 self.state.revision = found.revision;

@@ -125,7 +125,10 @@ impl Model {
         }
         // Only what goes through Raft is limited.
         let is_too_large = bytes > limit && request.method() == "Put";
-        rule.and(Rule::unless(&[(is_too_large, "it is larger than --max-request-bytes")])).unspecified_if(bytes + HEADER_BYTES > limit)
+        // etcd turns a lock or a campaign into a transaction that holds the name up to seven times.
+        let proposed_bytes = if leases::opens_session(request) { 8 * bytes } else { bytes };
+        rule.and(Rule::unless(&[(is_too_large, "it is larger than --max-request-bytes")]))
+            .unspecified_if(proposed_bytes + HEADER_BYTES > limit)
     }
 
     /// Moves on to the state after a successful request.

@@ -1,23 +1,18 @@
-//! Reads old revisions through every member, for the check `reads`.
+//! The probe of old revisions, whose responses the check `reads` compares with the log.
 //!
 //! A member rebuilds its key index when it starts or installs a snapshot. An index that has lost the past still has the right newest
 //! revision, and `HashKV` hashes the database, so the audit would notice nothing.
 
 use std::iter::successors;
-use std::time::Duration;
 
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::CallOutcome;
+use ticketcd_history::api_error::ApiError;
 use ticketcd_history::request::{Range, Request};
 
-use super::ask_all;
-use super::client::Client;
-use super::collector::range_of;
-use super::recording_client::RecordingClient;
-use crate::record::Sink;
-
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+use super::{Probed, Session, failure};
+use crate::etcd::CallError;
+use crate::etcd::collector::range_of;
 
 /// A response counts every key, however few it returns.
 const KEYS_MAX: i64 = 200;
@@ -25,22 +20,21 @@ const KEYS_MAX: i64 = 200;
 /// The checks remember about twice as many revisions.
 const DISTANCE_MAX: Revision = 16_384;
 
-/// Reads the key space at some revisions from `newest` back to `compacted`. `clients` are in the order of the members.
-pub async fn read_old_revisions(clients: &[Client], newest: Revision, compacted: Revision, sink: &Sink) {
-    let read_through = |member, _| {
-        let mut caller = RecordingClient::new(clients.to_vec(), member, RESPONSE_TIMEOUT, sink.clone());
-        async move {
-            for revision in old_revisions(newest, compacted) {
-                let range = Range { revision, limit: KEYS_MAX, keys_only: true, ..range_of("") };
-                // The member may have compacted by itself. The checks decide whether it was right to reject the read.
-                if !matches!(caller.call(Purpose::Settle, &[], Request::Range(range)).await, CallOutcome::Ok(_)) {
-                    break;
-                }
+impl Session<'_> {
+    /// Reads all keys at some revisions, from the newest back to `compacted`.
+    pub(super) async fn old_revisions(&mut self, compacted: Revision) -> Probed {
+        let at = |revision| Request::Range(Range { revision, limit: KEYS_MAX, keys_only: true, ..range_of("") });
+        let newest = self.call("Range", at(0)).await?.revision;
+        for revision in old_revisions(newest, compacted) {
+            let outcome = self.recorded.call(Purpose::Settle, &[], at(revision)).await;
+            // The member may have compacted by itself. The check `compaction` decides whether it was right to reject the read.
+            if outcome.api_error() == Some(ApiError::Compacted) {
+                break;
             }
-            caller.close().await;
+            CallError::response(outcome).map_err(|error| failure("Range at an old revision", error))?;
         }
-    };
-    ask_all(clients, read_through).await;
+        Ok(())
+    }
 }
 
 /// Revisions at growing distances, and the oldest one that a compaction has left.
