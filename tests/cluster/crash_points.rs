@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use ticketcd_history::call::Invoke;
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, MemberChange, MemberEvent};
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_dir::RunDir;
@@ -177,7 +177,7 @@ fn old_revisions_are_read_through_every_member_after_its_last_restart() {
     let mut old_reads = BTreeMap::new();
     for event in events {
         match event {
-            Event::Member(started) => drop(old_reads.insert(started.member, 0)),
+            Event::Member(MemberEvent { member, change: MemberChange::Started { .. }, .. }) => drop(old_reads.insert(member, 0)),
             Event::Invoke(Invoke { member, request: Request::Range(range), .. }) if range.revision > 0 => {
                 *old_reads.entry(member).or_default() += 1;
             }

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::error_table::Cause;
 
 use crate::numbers::{count, counted};
 
@@ -21,8 +22,10 @@ impl BackgroundResult {
             return;
         }
         let is_served = matches!(returned.outcome, CallOutcome::Ok(_)) || returned.outcome.api_error().is_some();
+        // The clients find out by trying whether the release has a newer method, such as RangeStream.
+        let is_unsupported = returned.outcome.cause() == Some(Cause::Unimplemented);
         self.requests += 1;
-        self.failed += u64::from(!is_served);
+        self.failed += u64::from(!is_served && !is_unsupported);
     }
 
     pub(crate) fn sentence(self) -> String {

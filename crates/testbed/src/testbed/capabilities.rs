@@ -109,7 +109,7 @@ impl fmt::Display for Capability {
             Self::Start => "start a member again",
             Self::Replace => "replace the etcd of a member",
             Self::Rejoin => "start a member on an empty disk",
-            Self::ShapePeerLinks => "shape the links between members",
+            Self::ShapePeerLinks => "shape the links between members, which needs members that ticketcd starts, without cluster.peer_tls",
             Self::ShapeClientLinks => "shape the links between clients and members",
             Self::Disconnect => "take a member off its network",
             Self::StorageFaults => {

@@ -166,7 +166,9 @@ fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
             format!("{seats} blocked by cancelled or missing orders{place}")
         }
         _ if cause.is(&ledger::ALTERED_ORDER) => format!("{orders} not stored as placed and confirmed"),
-        _ if cause.is(&ledger::WRONG_SEATS) => format!("{orders} recorded with the wrong seats"),
+        _ if cause.is(&ledger::WRONG_SEATS) => {
+            format!("the receipt, the purchase record and the hall disagree about the seats of {}", counted(number, "order"))
+        }
         _ if cause.is(&answers::WRONG_AMOUNT) => format!("{orders} charged the wrong amount"),
         _ if cause.is(&ledger::CANCELLED_TWICE) => format!("a cancelled order was refunded again {often}"),
         _ if cause.is(&ledger::CANCELLED_UNBOUGHT) => format!("{orders} refunded without having been bought"),
