@@ -2,6 +2,7 @@
 
 use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::run_info::StockLayout;
 use ticketcd_load::table::Workload;
 use ticketcd_shop::shop::purchase::Retry;
 
@@ -62,6 +63,12 @@ impl Scenario {
         if load.mix.purchase == 0 {
             advice.push(
                 "The mix contains no purchases, so the shop's checks have nothing to check. Set load.mix.purchase above 0.".to_owned(),
+            );
+        }
+        if load.mix.seat_map > 0 && load.strategy.layout() != StockLayout::Seated {
+            advice.push(
+                "The strategy does not sell by seat, so every seat map is empty and its latency says little. Set load.mix.seat_map to 0."
+                    .to_owned(),
             );
         }
         let types = self.dataset.all_types();

@@ -173,7 +173,7 @@ fn old_revisions_are_read_through_every_member_after_its_last_restart() {
     let directory = tempfile::tempdir().unwrap();
     let result = command(directory.path(), &["cluster.check_availability=true"]).until(BRIEF_LOAD).run().expect_code(0).json();
     assert_eq!(find_check(&result, "reads")["evidence"]["ranges_too_old"], 0);
-    let events = HistoryReader::open(&RunDir::new(&directory.path().join("run")).history()).unwrap().map(Result::unwrap);
+    let events = HistoryReader::open(&RunDir::new(directory.path().join("run")).history()).unwrap().map(Result::unwrap);
     let mut old_reads = BTreeMap::new();
     for event in events {
         match event {

@@ -191,7 +191,8 @@ fn generated_requests_detect_a_wrong_reply_and_a_wrong_effect() {
     for (bug, kind, method) in [
         ("lease-revoke-not-found-swallowed", "invalid_request_accepted", "LeaseRevoke"),
         ("put-false-key-not-found", "valid_request_rejected", "Put"),
-        ("put-lease-dropped", "wrong_effect", "Put"),
+        // The requests end at the first anomaly, so each of these bugs must be unable to cause another kind.
+        ("delete-end-inclusive", "wrong_effect", "DeleteRange"),
     ] {
         let explanation = explanation(bug, Until::Operations(50), &GENERATED, "availability", kind);
         assert!(explanation.contains(&format!("{method} {{")), "{bug}: {explanation}");

@@ -424,6 +424,11 @@ impl Cluster {
         let (least, most) = (*limits::MEMBERS.start(), *limits::MEMBERS.end());
         between("cluster.members", self.members.into(), least.into(), most.into())
             .map_err(|problem| problem.help("etcd recommends no more than 7; 3 tolerate the failure of one, and 5 of two"))?;
+        refuse(
+            &[("generated_requests", self.generated_requests.is_some() && self.exists())],
+            "would delete the keys of an existing cluster, and can destroy it",
+            "let ticketcd start a cluster for this run",
+        )?;
         self.check_etcd()?;
         self.check_kubernetes()?;
         if self.backend == Backend::Kubernetes {
@@ -459,8 +464,10 @@ impl Cluster {
         }
         refuse(&[("jwt", self.jwt && !self.auth)], "has no effect without authentication", "set cluster.auth = true")?;
         refuse(&[("jwt_method", self.jwt_method.is_some() && !self.jwt)], "has no effect on simple tokens", "set cluster.jwt = true")?;
-        let hides_peers = [("peer_tls", self.peer_tls && (self.record_protocol || self.has_peer_latency()))];
-        refuse(&hides_peers, "keeps ticketcd from recording or delaying the traffic between members", "omit one of these settings")?;
+        let hides_peers = "hides the traffic between members from ticketcd";
+        refuse(&[("peer_tls", self.peer_tls && self.record_protocol)], hides_peers, "omit it, or set cluster.record_protocol = false")?;
+        let is_delayed = self.has_peer_latency();
+        refuse(&[("peer_tls", self.peer_tls && is_delayed)], hides_peers, "omit it, or omit cluster.peer_round_trip and cluster.link")?;
         if self.backend != Backend::Local {
             let of_processes = [
                 ("tls", self.tls),
