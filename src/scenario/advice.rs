@@ -171,6 +171,7 @@ mod tests {
         let given = [
             (advice(|scenario| scenario.load.strategy = optimistic(Retry::Blind)), "twice", "same-guard"),
             (advice(|scenario| scenario.load.mix.purchase = 0), "no purchases", "load.mix.purchase"),
+            (loaded("hard-concert", "load.strategy=optimistic").advice(), "every seat map is empty", "load.mix.seat_map"),
             (advice(|scenario| scenario.cluster.members = 4), "4 members", "cluster.members"),
             (advice(|scenario| scenario.dataset.users = 99), "100 buyers share 99 users", "dataset.users"),
             (advice(|scenario| scenario.load.timeout = Span::milliseconds(900)), "900ms", "load.timeout"),

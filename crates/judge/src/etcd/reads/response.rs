@@ -199,7 +199,11 @@ pub(super) fn miscounted(key: &Blob, range_end: &Blob, what: String) -> Mismatch
     if range_end.is_empty() {
         return Mismatch { kind: &WRONG_COUNT, key: Some(key.clone()), what, is_real: false };
     }
-    let what = format!("for the range from {} to {} {what}", key.to_text(), range_end.to_text());
+    let what = match (key.as_bytes(), range_end.as_bytes()) {
+        ([0], [0]) => format!("for the whole key space {what}"),
+        (_, [0]) => format!("for the range from {} on {what}", key.to_text()),
+        _ => format!("for the range from {} to {} {what}", key.to_text(), range_end.to_text()),
+    };
     Mismatch { kind: &WRONG_COUNT, key: None, what, is_real: false }
 }
 
