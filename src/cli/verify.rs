@@ -122,8 +122,10 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         scenarios = load_all(&[RunsOn::Any, RunsOn::Local])?;
     }
 
-    // All scenarios name the same etcd.
-    let prepared = run::describe(&scenarios[0]).await?;
+    // All scenarios name the same etcd. Their own flags are fitted to its release only once that is known.
+    let mut with_users_flags = scenarios[0].clone();
+    with_users_flags.cluster.flags.clone_from(&etcd_flags);
+    let prepared = run::describe(&with_users_flags).await?;
     let etcd = prepared.etcd();
     if etcd.compatible.is_some() {
         scenarios.splice(0..0, load_all(&[RunsOn::CompatibleStore])?);
