@@ -15,6 +15,10 @@ use serde_json::{Value, json};
 /// A page shows in a second what it is waited for; a busy machine takes longer.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// The sizes of window that every page must fit.
+pub const PROJECTOR: (u32, u32) = (1280, 720);
+pub const PHONE: (u32, u32) = (390, 844);
+
 /// Headless Chromium, which keeps what it writes in a directory and reaches no other machine.
 pub fn headless(chromium: &Path, directory: &Path) -> Command {
     let mut command = Command::new(chromium);
@@ -50,7 +54,8 @@ pub struct OpenPage {
 
 impl OpenPage {
     /// Opens a page in a window of this size.
-    pub fn open(chromium: &Path, url: &str, (width, height): (u32, u32), is_dark: bool) -> Self {
+    pub fn open(chromium: &Path, url: &str, size: (u32, u32), is_dark: bool) -> Self {
+        let (width, height) = size;
         let directory = tempfile::tempdir().unwrap();
         let [commands, responses] = ["commands", "answers"].map(|name| directory.path().join(name));
         for pipe in [&commands, &responses] {
@@ -71,13 +76,26 @@ impl OpenPage {
         let mut page = Self { browser, commands, responses, session: Value::Null, next: 0, _directory: directory };
         let target = page.call("Target.createTarget", &json!({ "url": "about:blank" }))["targetId"].clone();
         page.session = page.call("Target.attachToTarget", &json!({ "targetId": target, "flatten": true }))["sessionId"].clone();
-        let scheme = if is_dark { "dark" } else { "light" };
-        let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
-        page.call("Emulation.setEmulatedMedia", &json!({ "features": features }));
-        let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
-        page.call("Emulation.setDeviceMetricsOverride", &size);
+        page.set_dark(is_dark);
+        page.resize(size);
         page.call("Page.navigate", &json!({ "url": url }));
         page
+    }
+
+    pub fn set_dark(&mut self, is_dark: bool) {
+        let scheme = if is_dark { "dark" } else { "light" };
+        let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
+        self.call("Emulation.setEmulatedMedia", &json!({ "features": features }));
+    }
+
+    pub fn resize(&mut self, (width, height): (u32, u32)) {
+        let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
+        self.call("Emulation.setDeviceMetricsOverride", &size);
+    }
+
+    /// The text that overlaps other text or is cut off, and whether the page is wider than its window.
+    pub fn layout_problems(&mut self) -> Vec<String> {
+        serde_json::from_value(self.evaluate(include_str!("layout.js"))).expect("the layout script failed")
     }
 
     /// Sends a command of the DevTools protocol, and returns its result.

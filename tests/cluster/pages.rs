@@ -14,7 +14,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::writer::HistoryWriter;
 use ticketcd_report::matrix::{MatrixResult, MatrixRow};
 
-use crate::browser::{OpenPage, end, headless};
+use crate::browser::{OpenPage, PHONE, PROJECTOR, end, headless};
 use crate::support::{chromium, ticketcd};
 
 /// A page opens in a second; a busy machine takes longer.
@@ -133,6 +133,20 @@ fn what_a_page_must_not_do_is_noticed() {
     let opened = open(&chromium, &page);
     assert!(opened.console.iter().any(|line| line.contains("oh no")), "{:?}", opened.console);
     assert!(opened.requests.contains(&"http://127.0.0.1:9/picture.png".to_owned()), "{:?}", opened.requests);
+}
+
+#[test]
+fn text_that_overlaps_or_does_not_fit_is_noticed() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("page.html");
+    let body = "<p style='position:absolute;top:0'>one</p><p style='position:absolute;top:4px'>two</p>\
+        <p style='margin-top:90px;width:30px;overflow:hidden'>clipped</p><p style='width:900px'>wide</p>";
+    fs::write(&file, format!("<!doctype html><title>x</title>{body}")).unwrap();
+    let mut page = OpenPage::open(&chromium(), &format!("file://{}", file.display()), PROJECTOR, false);
+    page.wait_for("document.body?.innerText.includes('wide')");
+    assert_eq!(page.layout_problems(), [r#""clipped" is cut off"#, r#""one" overlaps "two""#]);
+    page.resize(PHONE);
+    assert!(page.layout_problems()[0].starts_with("the page is 908 px wide"));
 }
 
 #[test]
