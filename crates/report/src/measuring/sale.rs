@@ -75,16 +75,25 @@ impl SaleResult {
     }
 }
 
+/// When the last ticket's sale was stored, if every ticket was sold.
+pub(crate) fn stock_gone(tickets: &TicketSales) -> Option<Nanos> {
+    let last_stored = tickets.curve.last()?.at;
+    is_stock_gone(tickets).then_some(last_stored)
+}
+
+fn is_stock_gone(tickets: &TicketSales) -> bool {
+    tickets.stock > 0 && tickets.sold >= tickets.stock
+}
+
 /// From when there was nothing left to sell. `last_confirmation` is when the last order of the measurement window was sold.
 pub(crate) fn sold_out(samples: &Spool<Sample>, last_confirmation: Nanos, tickets: Option<&TicketSales>) -> Option<Nanos> {
     // The last ticket may have gone to an order that got no response.
     let last_stored = tickets.and_then(|tickets| tickets.curve.last()).map_or(0, |point| point.at);
     let after_last_sale = last_confirmation.max(last_stored).saturating_add(1);
-    let is_stock_gone = tickets.is_some_and(|tickets| tickets.stock > 0 && tickets.sold >= tickets.stock);
     let later_orders =
         || samples.due(after_last_sale..Nanos::MAX).filter(|sample| sample.purpose == Purpose::Purchase && sample.order.is_some());
     let is_rest_unwanted = || later_orders().nth(REFUSALS_MIN - 1).is_some() && later_orders().all(|order| order.is_refusal());
     let is_little_left = tickets
         .is_none_or(|tickets| tickets.stock.saturating_sub(tickets.sold) <= tickets.types.max(tickets.stock * UNWANTED_PERCENT_MAX / 100));
-    (is_stock_gone || (is_little_left && is_rest_unwanted())).then_some(after_last_sale)
+    (tickets.is_some_and(is_stock_gone) || (is_little_left && is_rest_unwanted())).then_some(after_last_sale)
 }

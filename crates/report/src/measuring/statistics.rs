@@ -225,6 +225,7 @@ impl Statistics {
         }
         self.sales = self.sales.sorted().collect();
         self.timeline.sold_out = self.sold_out(tickets);
+        self.timeline.stock_gone = tickets.and_then(sale::stock_gone);
         self.totals = Some(self.load());
     }
 

@@ -127,7 +127,7 @@ impl FaultResult {
 }
 
 /// A target with the members that it turned out to be, unless that is obvious: `leader m2`, `m1`, `majority (m1, m3)`, `all`.
-fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
+pub(crate) fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
     use FaultTarget::{Between, Buyers, ClientsOf, Instances, Isolate, Members, OneWay, PeersOf, Split, Survivor};
     // A partition of one target can only isolate it.
     let mut target = if let Isolate(role) = target { Members(*role) } else { target.clone() };
@@ -222,6 +222,8 @@ pub struct Timeline {
     pub(crate) ramp_ups: BTreeMap<Nanos, RampUp>,
     /// From when there was nothing left to sell, if the load went on beyond that. It is known once all events are observed.
     pub(crate) sold_out: Option<Nanos>,
+    /// When etcd stored the sale of the last ticket. Its buyer may learn of that much later, even after the load.
+    pub(crate) stock_gone: Option<Nanos>,
     /// When the last event was.
     pub last: Nanos,
 }

@@ -65,6 +65,7 @@ pub(crate) struct Outages {
     is_of_program: bool,
     /// Whether a request was in flight, or had just failed, when the load ended.
     was_waiting_at_end: bool,
+    is_load_over: bool,
     /// Whether the load sends requests only when it likes, as a program or a class does.
     pub(crate) may_idle: bool,
 }
@@ -101,6 +102,7 @@ impl Outages {
         }
         match event {
             Event::Phase(began) if began.phase == Phase::LoadOver => {
+                self.is_load_over = true;
                 self.was_waiting_at_end = self.services.iter().any(Service::ends_unserved);
             }
             Event::Program(_) => {
@@ -168,7 +170,9 @@ impl Outages {
         let Some(access) = self.access_of(invoke) else { return };
         let service = &mut self.services[access as usize];
         service.in_flight += 1;
-        service.last_sent = service.last_sent.max(invoke.sent);
+        if !self.is_load_over {
+            service.last_sent = service.last_sent.max(invoke.sent);
+        }
         if self.may_idle {
             service.record_waiting(invoke.sent);
         }
@@ -215,6 +219,9 @@ impl Outages {
         // What clients send while they finish does not make it a load of that kind of request.
         if load_over.is_none_or(|over| invoke.sent < over) {
             own.record_end(done);
+        }
+        if !is_ok {
+            own.last_sent = own.last_sent.max(invoke.sent);
         }
         // A response that ticketcd dropped does not begin an outage of the cluster.
         own.is_failing = !is_ok && (own.is_failing || returned.outcome != CallOutcome::lost());
@@ -358,7 +365,7 @@ impl Outages {
     /// A sold-out shop may have nothing more to write, so a write that failed last is never followed by one that succeeds. Returns when the
     /// cluster was first shown to be up after the sell-out and the last write. From then on, any success ends a write outage.
     fn end_of_writing(&self, context: &Context<'_>) -> Option<Nanos> {
-        let sold_out = context.timeline.sold_out?;
+        let sold_out = context.timeline.sold_out.or(context.timeline.stock_gone)?;
         let last_write = self.services[Access::Write as usize].last_sent;
         self.with_quorum.first_proof_after(sold_out.max(last_write), &context.disruptions)
     }
