@@ -20,14 +20,38 @@ fn assert_says(summary: &str, phrases: &[&str]) {
 }
 
 #[test]
+fn every_summary_fits_80_columns() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/stored_sales");
+    for entry in std::fs::read_dir(&stored).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        let output = ticketcd(&["check", &name]).current_dir(&stored).env("COLUMNS", "80").env_remove("GITHUB_STEP_SUMMARY").run();
+        // The last line is for programs, and stays whole.
+        let (summary, _) = output.stdout.trim_end().rsplit_once('\n').unwrap();
+        assert!(summary.lines().all(|line| line.chars().count() <= 80), "{summary}");
+        insta::assert_snapshot!(format!("{name}_at_80"), summary);
+    }
+}
+
+#[test]
+fn a_missed_objective_and_its_caveat_are_given_once() {
+    let summary = summary("lock-waits", 3);
+    assert_eq!(["required: below 100 ms", "understate stalls"].map(|words| summary.matches(words).count()), [1, 1], "{summary}");
+}
+
+#[test]
 fn the_load_after_the_sell_out_is_in_no_rate() {
     assert_says(&summary("runs-on", 0), &["Orders 14 sold", "14 orders sold in 3.0 s", "5.0 s with nothing to sell: 247 more sold-out"]);
 }
 
 #[test]
+fn requests_that_hang_beyond_the_sell_out_leave_no_outage_open() {
+    assert_says(&summary("confirmed-late", 0), &["outage.write.max was 1.3 s", "19 more after the load had ended"]);
+}
+
+#[test]
 fn orders_that_time_out_in_a_partition_belong_to_it() {
     let summary = summary("timeouts-in-partition", 3);
-    assert_says(&summary, &["26 of 45 operations (58%", "1 partition follower m1 5 1 – 84 ms 26"]);
+    assert_says(&summary, &["26 of 45 operations (58%", "1 partition follower m1 5 1 84 ms 26"]);
     assert!(!summary.contains("not due to a fault"), "{summary}");
 }
 
@@ -38,13 +62,16 @@ fn writes_between_two_faults_separate_their_outages() {
 
 #[test]
 fn the_hold_for_a_fault_is_not_the_outage_of_the_fault_before_it() {
-    assert_says(&summary("hold-between-faults", 0), &["held up to 1.2 s for fault 2", "1 kill follower m3 42 1 113 ms"]);
+    assert_says(
+        &summary("hold-between-faults", 0),
+        &["delayed purchases by up to 1.2 s to time fault 2", "1 kill follower m3 42 1 113 ms"],
+    );
 }
 
 #[test]
 fn a_slow_link_is_not_charged_with_the_outage_of_a_power_loss() {
     let summary = summary("fault-in-an-outage", 0);
-    assert_says(&summary, &["2 power loss all 2.5 s 53 3.5 s 272", "272 failed", "122 errors are left out"]);
+    assert_says(&summary, &["2 power loss all 2.5 s 53 3.5 s 272", "272 failed", "includes 150 timeouts, but not 122 errors"]);
     assert_eq!(summary.matches("3.5 s").count(), 1, "{summary}");
 }
 

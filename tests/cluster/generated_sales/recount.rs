@@ -194,7 +194,7 @@ impl Recount {
     fn check_orders(&self, printed: &Printed, found: &mut Disagreements) {
         let afterwards = printed.line("Afterwards");
         let both = |name| count_of(printed.line("Orders"), name) + count_of(afterwards, name);
-        let (_, brief_tail) = printed.line("Orders").split_once("afterwards:").unwrap_or_default();
+        let (_, brief_tail) = printed.line("Orders").split_once("after the last ticket:").unwrap_or_default();
         let in_brief_tail: usize = numbers(brief_tail).into_iter().map(Number::count).sum();
         let exactly = |answers| self.count(answers)..=self.count(answers);
         let later_refusals = count_of(afterwards, "more sold-out responses") + count_of(afterwards, "more sold-out response");

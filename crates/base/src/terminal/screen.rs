@@ -21,6 +21,11 @@ pub const TITLE: Style = Style::new().bold();
 /// Holds words together; shown as a blank.
 const NO_BREAK: &str = "\u{a0}";
 
+/// Holds a number and its unit together; shown as a blank.
+const FIGURE_SPACE: char = '\u{2007}';
+
+const UNITS: [&str; 8] = ["µs", "ms", "s", "min", "h", "KiB", "MiB", "GiB"];
+
 /// The screen that a text is laid out for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Screen {
@@ -89,7 +94,7 @@ impl Screen {
         let indent = " ".repeat(display_width(lead));
         let options = between_words(self.columns()).initial_indent(lead).subsequent_indent(&indent);
         // Of an empty text it would leave nothing, not even the lead.
-        if text.is_empty() { lead.to_owned() } else { textwrap::fill(text, options) }
+        if text.is_empty() { lead.to_owned() } else { textwrap::fill(&with_units_attached(text), options).replace(FIGURE_SPACE, " ") }
     }
 
     /// Parts behind `lead`, with `separator` between them, such as " · ", wrapped between parts only. A line that continues ends with
@@ -131,6 +136,21 @@ fn lead_length(line: &str) -> usize {
             None => return line.len() - rest.len(),
         }
     }
+}
+
+/// The text with no place for a line break between a number and its unit.
+fn with_units_attached(text: &str) -> String {
+    let mut attached = String::with_capacity(text.len());
+    for (position, word) in text.split(' ').enumerate() {
+        let is_unit = UNITS.contains(&word.trim_end_matches(|sign: char| sign.is_ascii_punctuation()));
+        if is_unit && attached.ends_with(|sign: char| sign.is_ascii_digit()) {
+            attached.push(FIGURE_SPACE);
+        } else if position > 0 {
+            attached.push(' ');
+        }
+        attached.push_str(word);
+    }
+    attached
 }
 
 /// Words stay whole, and end only at blanks: paths and options are not split.
@@ -178,6 +198,11 @@ mod tests {
         let part = "12 345 orders placed and more";
         let text = Screen::none().wrapped_parts("    ", &[part; 4], " · ");
         assert_eq!(text, format!("    {part} · {part} · {part} ·\n    {part}\n"));
+    }
+
+    #[test]
+    fn a_number_stays_with_its_unit() {
+        assert_eq!(Screen::plain(13).wrapped("", "it took 1,200 ms, or 2 seconds"), "it took\n1,200 ms, or\n2 seconds\n");
     }
 
     #[test]

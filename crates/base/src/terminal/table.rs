@@ -53,17 +53,19 @@ impl Table {
         }
         let space = screen.table_columns().map(|columns| columns.saturating_sub(self.indent));
         let has_headings = self.columns.iter().all(|column| !column.heading.is_empty());
-        if has_headings && space.is_some_and(|space| self.width_of_words() > space) {
+        if has_headings && space.is_some_and(|space| self.width_of_words(1) > space) {
             return self.blocks(screen);
         }
-        let gap = if space.is_none_or(|space| self.width() <= space) { GAP } else { 1 };
+        let gap = if space.is_none_or(|space| self.width_of_words(GAP) <= space) { GAP } else { 1 };
+        let headings = match space {
+            Some(space) if self.width() > space => self.narrow_headings(),
+            _ => self.columns.iter().map(|column| column.heading.clone()).collect(),
+        };
+        let widths = self.column_widths(&headings, gap, space.unwrap_or(usize::MAX));
         let mut table = comfy_table::Table::new();
         table.load_style(NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-        if let Some(space) = space {
-            table.set_content_arrangement(ContentArrangement::Dynamic).set_width(u16::try_from(space).unwrap_or(u16::MAX));
-        }
         if self.columns.iter().any(|column| !column.heading.is_empty()) {
-            table.set_header(self.columns.iter().map(|column| column.heading.as_str()));
+            table.set_header(headings);
         }
         table.add_rows(&self.rows);
         for (position, (column, laid_out)) in self.columns.iter().zip(table.column_iter_mut()).enumerate() {
@@ -73,12 +75,42 @@ impl Table {
             if column.is_number {
                 laid_out.set_cell_alignment(CellAlignment::Right);
             }
-            // Words stay whole, even if the table does not fit then.
-            let least = u16::try_from(self.word(position) + gap).unwrap_or(u16::MAX);
-            laid_out.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(least)));
+            let width = u16::try_from(widths[position].max(1) + gap).unwrap_or(u16::MAX);
+            laid_out.set_constraint(ColumnConstraint::Absolute(Width::Fixed(width)));
         }
         let indent = " ".repeat(self.indent);
         table.trim_fmt().lines().map(|line| if line.is_empty() { "\n".to_owned() } else { format!("{indent}{line}\n") }).collect()
+    }
+
+    /// The width of each column. The widest text gives way first, and figures last. Words stay whole, even if the table does not fit then.
+    fn column_widths(&self, headings: &[String], gap: usize, space: usize) -> Vec<usize> {
+        let widest = |(position, heading): (usize, &String)| heading.lines().chain(self.cells(position).skip(1)).map(display_width).max();
+        let mut widths: Vec<usize> = headings.iter().enumerate().map(|column| widest(column).unwrap_or(0)).collect();
+        let narrowest: Vec<usize> = (0..widths.len()).map(|position| self.word(position)).collect();
+        let total = widths.iter().sum::<usize>() + gap * widths.len().saturating_sub(1);
+        for _ in space..total {
+            let flexible = (0..widths.len()).filter(|position| widths[*position] > narrowest[*position]);
+            let Some(position) = flexible.max_by_key(|position| (!self.columns[*position].is_number, widths[*position])) else { break };
+            widths[position] -= 1;
+        }
+        widths
+    }
+
+    /// The headings, on two lines where that makes their column narrower. They all end on the line above the first row.
+    fn narrow_headings(&self) -> Vec<String> {
+        let split = |(position, column): (usize, &Column)| {
+            let heading = column.heading.as_str();
+            let widest_cell = self.cells(position).skip(1).map(display_width).max().unwrap_or(0);
+            let halves = heading.match_indices(' ').map(|(blank, _)| (&heading[..blank], &heading[blank + 1..]));
+            match halves.min_by_key(|(upper, lower)| display_width(upper).max(display_width(lower))) {
+                Some((upper, lower)) if display_width(heading) > widest_cell => format!("{upper}\n{lower}"),
+                _ => heading.to_owned(),
+            }
+        };
+        let headings: Vec<String> = self.columns.iter().enumerate().map(split).collect();
+        let has_two_lines = headings.iter().any(|heading| heading.contains('\n'));
+        let lowered = |heading: String| if has_two_lines && !heading.contains('\n') { format!("\n{heading}") } else { heading };
+        headings.into_iter().map(lowered).collect()
     }
 
     /// A block of lines for each row, with the headings as labels.
@@ -107,8 +139,8 @@ impl Table {
     }
 
     /// The width of the table if every cell is wrapped after each word.
-    fn width_of_words(&self) -> usize {
-        (0..self.columns.len()).map(|position| self.word(position)).sum::<usize>() + self.columns.len().saturating_sub(1)
+    fn width_of_words(&self, gap: usize) -> usize {
+        (0..self.columns.len()).map(|position| self.word(position)).sum::<usize>() + gap * self.columns.len().saturating_sub(1)
     }
 
     /// The width of the table if no cell is wrapped.
@@ -143,6 +175,14 @@ mod tests {
         let mut table = Table::new(&["CITY", "#LEFT"]);
         table.row(["東京都", "1"].map(str::to_owned));
         assert_eq!(table.render(Screen::none()), "CITY    LEFT\n東京都     1\n");
+    }
+
+    #[test]
+    fn headings_are_split_before_any_cell_is_wrapped() {
+        let mut table = Table::new(&["Fault", "#requests in flight", "#write outage"]);
+        table.row(["kill leader m1", "2,969", "1.6 s"].map(str::to_owned));
+        let lines = ["                 requests   write", "Fault           in flight  outage", "kill leader m1      2,969   1.6 s"];
+        assert_eq!(table.render(Screen::plain(33)).lines().collect::<Vec<_>>(), lines);
     }
 
     #[test]

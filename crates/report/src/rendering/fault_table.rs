@@ -1,15 +1,17 @@
 //! What each fault cost, as a table for the terminal and for Markdown.
 
 use itertools::Itertools as _;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::fault::FaultTarget;
 use ticketcd_history::names::FaultKind;
-use ticketcd_judge::explain::is_links_of_members;
+use ticketcd_judge::explain::{Explain as _, is_links_of_members};
 
 use crate::deciding::result::RunResult;
 use crate::deciding::statement::coverage::fault_names;
 use crate::measuring::availability::Outage;
 use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::in_flight::Unit;
-use crate::measuring::windows::FaultResult;
+use crate::measuring::windows::{FaultResult, aim};
 use crate::numbers::{count, counted, counted_were, milliseconds, seconds};
 use crate::table::Table;
 
@@ -36,9 +38,16 @@ pub(crate) fn is_timed_by_sales(result: &RunResult) -> bool {
 /// A heading, whether the table has that column, and the cell of a fault.
 type Column<'run> = (&'run str, bool, &'run dyn Fn(&FaultResult) -> Option<String>);
 
+/// What differs between the tables of a short and of a full summary.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct FaultColumns {
+    /// Whether times count from the start of the load, like a fault's `at`. Otherwise they count from the start of the run.
+    pub(crate) counts_from_load: bool,
+    pub(crate) omits_time_without_leader: bool,
+}
+
 /// A row for each fault. Further rows hold the remaining failed operations, so that the column adds up to the run's total.
-/// A table that `is_short` has no column for the time without a leader.
-pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
+pub(crate) fn fault_table(result: &RunResult, shown: FaultColumns) -> Table {
     if !result.fault_kinds.is_empty() {
         return kind_table(result);
     }
@@ -52,12 +61,11 @@ pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
     let in_flight = if has_slow_recovery { "#in flight" } else { &format!("#{}s in flight", unit.noun) };
     let columns: [Column<'_>; 9] = [
         ("#sold by then", is_by_sales, &|fault| fault.tickets_sold.map(count)),
-        // A short summary has no other times to compare with, so it uses the clock of the scenario.
-        ("#into load", !is_by_sales && is_short, &|fault| fault.start_seconds.map(seconds)),
-        ("#at", !is_by_sales && !is_short, &|fault| Some(seconds(result.load.began_seconds + fault.start_seconds?))),
+        ("#into load", !is_by_sales && shown.counts_from_load, &|fault| fault.start_seconds.map(seconds)),
+        ("#at", !is_by_sales && !shown.counts_from_load, &|fault| Some(seconds(result.load.began_seconds + fault.start_seconds?))),
         ("#took", has_maintenance, &|fault| Some(milliseconds(fault.step.as_ref().filter(|step| step.seconds > 0.0)?.seconds * 1e3))),
         (in_flight, true, &|fault| fault.in_flight.map(unit.count).map(count)),
-        ("#without leader", !is_short, &|fault| fault.without_leader().map(Outage::length)),
+        ("#without leader", !shown.omits_time_without_leader, &|fault| fault.without_leader().map(Outage::length)),
         ("#write outage", true, &|fault| write_outage(fault, result.was_slowed())),
         ("#recovery", has_slow_recovery, &|fault| Some(fault.recovery?.figure().in_cell())),
         ("#failed operations", true, &|fault| fault.failed_operations.map(count)),
@@ -148,6 +156,11 @@ pub(crate) fn in_flight_unit(result: &RunResult) -> Unit {
     Unit::of(result.sources(), result.is_sale())
 }
 
+/// The name that a fault will have in the table, for the progress of its run.
+pub fn fault_title(kind: &FaultKind, target: &FaultTarget, members: &[MemberIndex]) -> String {
+    fault_name(&FaultResult { kind: kind.clone(), target: target.in_words(), aim: Some(aim(target, members)), ..FaultResult::default() })
+}
+
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.
 pub(crate) fn fault_name(fault: &FaultResult) -> String {
     let instances = match fault.target.as_str() {
@@ -184,7 +197,7 @@ mod tests {
         let text = |took| {
             let recovery = Some(crate::measuring::recovery::Recovery { seconds: took, is_lower_bound: false });
             let fault = FaultResult { start_seconds: Some(1.0), recovery, ..FaultResult::default() };
-            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }, false).on(Screen::plain(200), 0)
+            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }, FaultColumns::default()).on(Screen::plain(200), 0)
         };
         assert!(text(8.6).contains("recovery") && text(8.6).contains("8.6 s") && !text(0.3).contains("recovery"), "{}", text(8.6));
     }
@@ -193,7 +206,8 @@ mod tests {
     fn the_failed_operations_add_up_to_the_total_however_many_faults_there_are() {
         let fault = FaultResult { start_seconds: Some(1.0), failed_operations: Some(10), ..FaultResult::default() };
         let load = LoadResult { failed_operations: Some(87), ..LoadResult::default() };
-        let text = fault_table(&RunResult { faults: vec![fault; 8], load, ..RunResult::default() }, false).on(Screen::none(), 0);
+        let text =
+            fault_table(&RunResult { faults: vec![fault; 8], load, ..RunResult::default() }, FaultColumns::default()).on(Screen::none(), 0);
         let column: Vec<u64> = text.lines().skip(1).map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect();
         assert_eq!(column, [10, 10, 10, 10, 10, 10, 20, 7], "{text}");
     }
@@ -203,7 +217,9 @@ mod tests {
         let says_so = |failed| {
             let mut fault = FaultResult { untested: Some(String::new()), failed_operations: Some(failed), ..FaultResult::default() };
             fault.availability.get_or_insert_default();
-            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }, false).on(Screen::none(), 0).contains("none sent")
+            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }, FaultColumns::default())
+                .on(Screen::none(), 0)
+                .contains("none sent")
         };
         assert_eq!([135, 0].map(says_so), [true, false]);
     }

@@ -43,6 +43,9 @@ const ONE_BUYER: &str = "1 buyer, so no two orders overlapped and races between 
 /// The label of the load after a sell-out.
 pub(crate) const AFTERWARDS: &str = "Afterwards";
 
+pub(crate) const BOTTLENECK: &str = "Bottleneck";
+pub(crate) const CONCURRENCY: &str = "Concurrency";
+
 /// A label, and the parts of what stands behind it. Without a label it continues the line before.
 pub(crate) type Line = (&'static str, Vec<String>);
 
@@ -58,13 +61,17 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         // Only the line `Failed` gives the cause of the failures that no fault explains.
         let needs_cause = result.unexplained_failures() as f64 >= UNEXPLAINED_SHARE * load.failed_of_ended().1 as f64;
         let is_shown_elsewhere = is_short && !needs_cause && (has_table_of_sale || load.failed_operations.is_some() && other_failures == 0);
-        let mut outcomes = outcomes(load, afterwards.is_some());
+        // A load that ends at the sell-out has only a moment more, so its last orders belong on the same line.
+        let last_orders = sale::last_orders(result).filter(|_| afterwards.is_some());
+        let are_last_all_refused = last_orders.is_some_and(|orders| orders.sold_out == orders.total());
+        let mut outcomes = outcomes(load, afterwards.is_some() && !are_last_all_refused);
         // The fault table counts these too, so without them it would not add up to any other line.
         if is_shown_elsewhere && other_failures > 0 {
             outcomes[0].1.push(format!("{} failed", counted(other_failures, "other operation")));
         }
-        let brief_tail = sale::brief_tail(result).filter(|_| is_short && afterwards.is_some());
-        outcomes[0].1.extend(brief_tail.clone());
+        if let Some(orders) = last_orders.filter(|_| !are_last_all_refused) {
+            outcomes[0].1.push(format!("after the last ticket: {}", orders.unsold().join(", ")));
+        }
         lines.extend(outcomes);
         lines.push(("Accepted", Vec::from_iter(web_shop::accepted_orders(result))));
         lines.push(("Failed", Vec::from_iter(failed_share(load).filter(|_| !is_shown_elsewhere).map(|share| share + &most_often(load)))));
@@ -74,15 +81,15 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         let grants = grants_per_second(&result.latency, &Period::Steady).map(|grants| format!("locks granted: {}", rate(grants)));
         lines.push(("Throughput", speed.into_iter().chain(keys).chain(grants).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
-        lines.push((AFTERWARDS, Vec::from_iter(afterwards.filter(|_| brief_tail.is_none()))));
-        let has_held = result.faults.iter().any(|fault| fault.held_seconds.is_some());
-        lines.push((if has_held { "Staged" } else { "Resent" }, Vec::from_iter(staged(result))));
+        lines.push((AFTERWARDS, Vec::from_iter(afterwards.filter(|_| last_orders.is_none()))));
+        lines.push(("Held back", Vec::from_iter(held_back(result))));
+        lines.push(("Resent", Vec::from_iter(resent(result))));
         lines.push(("Background", Vec::from_iter(load.background.map(|background| background.sentence()))));
-        lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
+        lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty() && !is_short))));
         lines.push(("Conflicts", Vec::from_iter(sale::conflicts(result))));
         lines.push(("Pinned", Vec::from_iter(sale::pinned(result))));
         let is_limited = load.has_one_buyer() || load.script_copies.is_some() && result.faults.is_empty();
-        lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || is_limited))));
+        lines.push((CONCURRENCY, Vec::from_iter(concurrency(load).filter(|_| !is_short || is_limited))));
         lines.push(("Connections", Vec::from_iter(placement::connections(result).filter(|_| has_many_connections(result) && !is_short))));
         lines.push(("Interrupted", Vec::from_iter(placement::interruptions(result))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(result))));
@@ -109,17 +116,22 @@ pub(crate) const DISTURBED: &str = "Disturbed";
 
 /// Why the load was as fast as it was. Unlike the overview, these lines are inferred.
 pub(crate) fn diagnoses(result: &RunResult) -> Vec<Line> {
-    let has_stalls = result.has_faults() || !incidents::lines(result).is_empty();
     let lines = [
-        ("Bottleneck", result.limited_by.shown().map(str::to_owned)),
+        (BOTTLENECK, result.limited_by.shown().map(str::to_owned)),
         (
             "Unsettled",
             result.load.steady_state.and_then(SteadyState::obstacle).map(|why| format!("{why}; for a steady rate, run it for longer")),
         ),
         (DISTURBED, disturbed(result)),
-        ("Caveat", result.load.stall_caveat().filter(|_| has_stalls).map(str::to_owned)),
+        ("Caveat", stall_caveat(result).map(str::to_owned)),
     ];
     lines.into_iter().filter(|_| has_load(&result.load)).filter_map(|(label, line)| Some((label, vec![line?]))).collect()
+}
+
+/// The warning that the latencies understate stalls, if something may have caused one.
+pub(crate) fn stall_caveat(result: &RunResult) -> Option<&'static str> {
+    let has_stalls = result.has_faults() || !incidents::lines(result).is_empty();
+    if has_stalls { result.load.stall_caveat() } else { None }
 }
 
 /// What follows the overview in a verbose output.
@@ -224,7 +236,7 @@ fn tickets(result: &RunResult) -> Option<String> {
     Some([format!("{sold}{net}{warm_up}")].into_iter().chain(unconfirmed).chain(ending).chain(race).join("; "))
 }
 
-/// `412 of 9,000 ticket types sold out, 131 during faults`; none if no type sold out.
+/// `412 of 9,000 ticket types sold out, 131 of them during a fault`; none if no type sold out.
 pub(crate) fn sold_out(result: &RunResult) -> Option<String> {
     let tickets = result.tickets.as_ref()?;
     if (tickets.types, tickets.types_sold_out) == (1, 1) {
@@ -238,7 +250,8 @@ pub(crate) fn sold_out(result: &RunResult) -> Option<String> {
     }
     let in_faults = match tickets.types_sold_out_in_faults {
         0 => String::new(),
-        types => format!(", {} during faults", count(types)),
+        types if types == tickets.types_sold_out => " during a fault".to_owned(),
+        types => format!(", {} of them during a fault", count(types)),
     };
     (tickets.types_sold_out > 0)
         .then(|| format!("{} of {} sold out{in_faults}", count(tickets.types_sold_out), counted(tickets.types, "ticket type")))
@@ -366,17 +379,18 @@ fn duration(length_seconds: f64) -> String {
     if length_seconds < 1.0 { milliseconds(length_seconds * 1e3) } else { seconds(length_seconds) }
 }
 
-/// What ticketcd itself did to the sale. Both count in the latency. A user's script decides for itself what it resends.
-fn staged(result: &RunResult) -> Option<String> {
+/// The longest time that purchases waited for a fault. It counts in the latency.
+fn held_back(result: &RunResult) -> Option<String> {
     let holds = (1..).zip(&result.faults).filter_map(|(number, fault): (usize, _)| Some((number, fault.held_seconds?)));
-    let longest = holds.max_by(|(_, one), (_, other)| one.total_cmp(other));
-    let held = longest.map(|(fault, held)| format!("purchases were held up to {} for fault {fault}", milliseconds(held * 1e3)));
-    let resent = Some(result.load.resent_transactions).filter(|resent| *resent > 0 && result.sources().author == Author::Ticketcd);
-    let resent = resent.map(|resent| format!("{} resent", counted_were(resent, "transaction")));
-    match (held, resent) {
-        (Some(held), Some(resent)) => Some(format!("{held}; {resent}")),
-        (held, resent) => held.or(resent.map(|resent| format!("{resent} because no response had come"))),
-    }
+    let (fault, held) = holds.max_by(|(_, one), (_, other)| one.total_cmp(other))?;
+    Some(format!("ticketcd delayed purchases by up to {} to time fault {fault}", milliseconds(held * 1e3)))
+}
+
+/// A user's script decides for itself what it resends.
+fn resent(result: &RunResult) -> Option<String> {
+    let resent = result.load.resent_transactions;
+    let is_known = resent > 0 && result.sources().author == Author::Ticketcd;
+    is_known.then(|| format!("{}, because no response had come", counted(resent, "transaction")))
 }
 
 /// Nothing if no compare failed.
@@ -402,7 +416,7 @@ fn concurrency(load: &LoadResult) -> Option<String> {
 pub(crate) fn disturbed(result: &RunResult) -> Option<String> {
     let share = percent(disturbance(&result.resources, result.members.len())?);
     let others = if result.sources().has_planned_requests { "other programs" } else { "your program and others" };
-    Some(format!("{others} took {share} of the CPU time, so the timings are unreliable and `ticketcd compare` rejects this run"))
+    Some(format!("{others} took {share} of the CPU, so timings are unreliable"))
 }
 
 /// The response time of the most important operation.
@@ -416,16 +430,11 @@ fn latency(result: &RunResult, is_short: bool) -> Vec<String> {
     let left_out = match result.sources().api {
         Some(_) if has_errors && line.unmeasured.sold_out > 0 => Some("errors and refusals are left out".to_owned()),
         Some(_) if has_errors => Some("errors and declined orders are left out".to_owned()),
-        // The shorter form keeps a short summary's latency on one line.
-        None if is_short && has_errors && line.unmeasured.sold_out > 0 && line.unmeasured.declined == 0 => {
-            Some(format!("refusals and {} are left out", counted(line.unmeasured.rejected, "error")))
-        }
-        // Otherwise the count would seem to contradict that of the failed operations.
+        // The count of errors alone would seem to contradict that of the failed operations.
         None if has_errors && line.unmeasured.timed_out > 0 && line.unmeasured.declined == 0 => {
-            let refusals = if line.unmeasured.sold_out > 0 { "sold-out responses and " } else { "" };
-            let verb = if refusals.is_empty() && line.unmeasured.rejected == 1 { "is" } else { "are" };
-            let timeouts = if is_short { String::new() } else { format!(", but not {}", counted(line.unmeasured.timed_out, "timeout")) };
-            Some(format!("{refusals}{} {verb} left out{timeouts}", counted(line.unmeasured.rejected, "error")))
+            let timeouts = counted(line.unmeasured.timed_out, "timeout");
+            let refusals = if line.unmeasured.sold_out > 0 { " or sold-out responses" } else { "" };
+            Some(format!("includes {timeouts}, but not {}{refusals}", counted(line.unmeasured.rejected, "error")))
         }
         _ => line.unmeasured.left_out(),
     };

@@ -10,13 +10,15 @@ use ticketcd_history::sources::Author;
 use ticketcd_judge::core::verdict::{Anomaly, Verdict};
 use ticketcd_judge::known_bugs::KnownBug;
 
+use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::statement::claims::ONLY_ONE_BUYER;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::web_shop;
 use crate::deciding::terms::time_scale_note;
 use crate::deciding::waivers;
 use crate::measuring::availability::AvailabilityResult;
-use crate::measuring::bottleneck::has_saturated_thread;
+use crate::measuring::bottleneck::{LimitKind, has_saturated_thread};
 use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed};
 use crate::measuring::upgrade;
@@ -27,7 +29,7 @@ use crate::rendering::document::{self, Block, Format, labelled, spaced_table};
 use crate::rendering::evidence_phrases::evidence;
 use crate::rendering::facts::{checks, diagram, explanations, frequency, group_title, known_bug, short_sentences, stale_reads};
 use crate::rendering::fault_table::{
-    fault_table, faults_in_a_line, is_timed_by_sales, kind_legend, kind_remarks, listed_faults, numbered_faults,
+    FaultColumns, fault_table, faults_in_a_line, is_timed_by_sales, kind_legend, kind_remarks, listed_faults, numbered_faults,
 };
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
@@ -35,6 +37,7 @@ use crate::rendering::{anomaly_table, impact, load_lines, program, synthetic};
 use crate::table::{Table, capitalized, plain};
 
 pub use crate::rendering::facts::Verbosity;
+pub use crate::rendering::fault_table::fault_title;
 
 /// Faults listed one by one in a verbose summary; a crash loop has many more.
 const FAULTS_MAX: usize = 12;
@@ -53,9 +56,10 @@ pub fn render(result: &RunResult, screen: Screen) -> String {
 /// The same with a choice of how much it shows.
 pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
     let mut summary = Summary::new(result, Format::Terminal, screen);
-    summary.shows_diagnoses |= verbosity == Verbosity::Verbose;
-    let is_measurement = !result.objectives.is_empty() || result.capacity.is_some();
-    summary.is_short = verbosity == Verbosity::Normal && !is_measurement && result.verdict == RunVerdict::Pass && result.is_sale();
+    match verbosity {
+        Verbosity::Normal => summary.shorten(),
+        Verbosity::Verbose => summary.shows_diagnoses = true,
+    }
     summary.all_sections(verbosity);
     summary.write()
 }
@@ -106,7 +110,11 @@ pub fn foreign_keys(foreign: &ForeignKeys, screen: Screen) -> String {
 pub fn brief(result: &RunResult, screen: Screen) -> String {
     let conclusion = conclusion(result);
     let mut summary = Summary::new(result, Format::Terminal, screen);
+    summary.shorten();
     summary.verdict(&conclusion);
+    if summary.leads_with_objectives() {
+        summary.objectives();
+    }
     summary.causes(&conclusion);
     summary.overview();
     summary.fault_table();
@@ -191,6 +199,10 @@ struct Summary<'run> {
     shows_diagnoses: bool,
     /// Whether it is a passing sale that has to fit into 22 lines.
     is_short: bool,
+    /// Whether it leaves out what it has said already, or what only `--verbose` is asked for.
+    says_things_once: bool,
+    /// The sentences of the verdict.
+    verdict_text: String,
     blocks: Vec<Block>,
 }
 
@@ -202,8 +214,48 @@ impl<'run> Summary<'run> {
             screen,
             shows_diagnoses: is_about_speed(result) || has_saturated_thread(&result.resources),
             is_short: false,
+            says_things_once: false,
+            verdict_text: String::new(),
             blocks: Vec::new(),
         }
+    }
+
+    /// Makes it the summary of a terminal without `--verbose`.
+    fn shorten(&mut self) {
+        let result = self.result;
+        let is_measurement = !result.objectives.is_empty() || result.capacity.is_some();
+        self.is_short = !is_measurement && result.verdict == RunVerdict::Pass && result.is_sale();
+        self.says_things_once = true;
+    }
+
+    fn repeats_verdict(&self, text: &str) -> bool {
+        self.says_things_once && self.verdict_text.contains(text)
+    }
+
+    /// Whether the objectives explain the verdict, so that they are listed right below it.
+    fn leads_with_objectives(&self) -> bool {
+        let is_any_unmet = self.result.objectives.iter().any(|objective| objective.outcome != ObjectiveOutcome::Met);
+        self.says_things_once && is_any_unmet && matches!(self.result.verdict, RunVerdict::ObjectiveMissed | RunVerdict::Unknown)
+    }
+
+    /// What is left of a sentence of the verdict if the objectives follow it.
+    fn without_objectives(&self, sentence: String) -> Option<String> {
+        let quotes = |objective: &ObjectiveResult| sentence.trim_end_matches('.').strip_suffix(objective.sentence.as_str());
+        match self.result.objectives.iter().find_map(quotes) {
+            Some(rest) if self.leads_with_objectives() => (!rest.is_empty()).then(|| format!("{}.", rest.trim_end_matches([':', ' ']))),
+            _ => Some(sentence),
+        }
+    }
+
+    /// The warning that latencies understate stalls, if it has a line of its own. The objectives then need not repeat it.
+    fn caveat(&self) -> Option<&'static str> {
+        let has_line = self.says_things_once && self.shows_diagnoses && load_lines::has_load(&self.result.load);
+        if has_line { load_lines::stall_caveat(self.result) } else { None }
+    }
+
+    fn without_caveat(&self, sentence: &str) -> String {
+        let Some(caveat) = self.caveat() else { return sentence.to_owned() };
+        sentence.replace(&format!(" ({caveat})"), "").replace(&format!("; {caveat}"), "")
     }
 
     fn write(self) -> String {
@@ -222,6 +274,9 @@ impl<'run> Summary<'run> {
             self.heading();
         }
         self.verdict(&conclusion);
+        if self.leads_with_objectives() {
+            self.objectives();
+        }
         match verbosity {
             Verbosity::Normal => self.causes(&conclusion),
             Verbosity::Verbose => self.blocks.push(Block::Verbatim(explanations(&result.checks, verbosity, self.screen))),
@@ -260,9 +315,9 @@ impl<'run> Summary<'run> {
         self.upgrade();
         if is_terminal {
             self.terminal_details(verbosity);
-            // The heading of a short summary has the time scale.
+            // The heading has the time scale.
             let obvious = [Some(Note::SoldOut.to_string()), result.time_scale.map(time_scale_note)];
-            let is_obvious = |note: &String| self.is_short && obvious.iter().flatten().contains(note);
+            let is_obvious = |note: &String| self.says_things_once && obvious.iter().flatten().contains(note);
             self.label_all("Notes", &result.notes.iter().filter(|note| !is_obvious(note)).cloned().collect_vec());
             self.impact();
         } else {
@@ -298,7 +353,9 @@ impl<'run> Summary<'run> {
             self.fault_table();
             self.fault_remarks();
         }
-        self.objectives();
+        if !self.leads_with_objectives() {
+            self.objectives();
+        }
         self.blocks.push(Block::Gap);
         self.blocks.extend(untested(self.result).map(|sentence| Block::Labelled("Untested", sentence)));
     }
@@ -329,10 +386,17 @@ impl<'run> Summary<'run> {
 
     fn overview(&mut self) {
         let mut lines = load_lines::overview(self.result, self.is_short);
+        let mut diagnoses = load_lines::diagnoses(self.result);
         // Timings are never shown without the warning that they are unreliable.
-        lines.extend(
-            load_lines::diagnoses(self.result).into_iter().filter(|(label, _)| self.shows_diagnoses || *label == load_lines::DISTURBED),
-        );
+        diagnoses.retain(|(label, _)| self.shows_diagnoses || *label == load_lines::DISTURBED);
+        let is_disturbed = diagnoses.iter().any(|(label, _)| *label == load_lines::DISTURBED);
+        if self.says_things_once && is_disturbed && self.result.limited_by.by == LimitKind::OtherPrograms {
+            diagnoses.retain(|(label, _)| *label != load_lines::BOTTLENECK);
+        }
+        lines.extend(diagnoses);
+        if self.result.load.has_one_buyer() && self.repeats_verdict(ONLY_ONE_BUYER) {
+            lines.retain(|(label, _)| *label != load_lines::CONCURRENCY);
+        }
         self.blocks.extend((!lines.is_empty()).then_some(Block::Gap));
         self.figures(lines);
     }
@@ -342,10 +406,11 @@ impl<'run> Summary<'run> {
         if self.format != Format::Terminal {
             return self.table(load_lines::as_table(lines));
         }
-        self.blocks.extend(lines.into_iter().map(|(label, parts)| match parts.as_slice() {
-            [sentence] => Block::Labelled(label, sentence.clone()),
-            parts => Block::Verbatim(self.screen.wrapped_parts(&label_lead(label), parts, " · ")),
-        }));
+        for (label, parts) in lines {
+            let in_parts = self.screen.wrapped_parts(&label_lead(label), &parts, " · ");
+            let fits = in_parts.lines().all(|line| line.chars().count() <= self.screen.columns());
+            self.blocks.push(if fits { Block::Verbatim(in_parts) } else { Block::Labelled(label, parts.join(" · ")) });
+        }
     }
 
     fn title(&mut self, title: &'static str, text: &str) {
@@ -364,7 +429,7 @@ impl<'run> Summary<'run> {
         let members = result.peer_round_trip.map_or(members.clone(), |round_trip| format!("{members}, {round_trip}"));
         let etcd = format!("etcd {}", result.etcd_version);
         let mut what = vec![result.scenario.clone(), result.strategy.to_string(), etcd, members, format!("seed {}", result.seed)];
-        what.extend(result.time_scale.filter(|_| self.is_short).map(|factor| format!("times multiplied by {factor}")));
+        what.extend(result.time_scale.filter(|_| self.says_things_once).map(|factor| format!("times multiplied by {factor}")));
         self.blocks.extend([Block::Verbatim(self.screen.wrapped_parts("", &what.iter().dedup().collect_vec(), " · ")), Block::Gap]);
         if let Some(bug) = &result.etcd.known_bad {
             self.blocks.extend([Block::Paragraph(format!("This etcd build has a known bug: it {bug}")), Block::Gap]);
@@ -374,7 +439,9 @@ impl<'run> Summary<'run> {
     fn verdict(&mut self, conclusion: &Conclusion<'_>) {
         let word = program::heading(self.result).unwrap_or(verdict_word(self.result.verdict)).to_owned();
         let (subject, tone) = (self.result.scenario.clone(), program::tone(self.result));
-        self.blocks.push(Block::Verdict { subject, word, tone, sentences: conclusion.sentences() });
+        let sentences: Vec<_> = conclusion.sentences().into_iter().filter_map(|sentence| self.without_objectives(sentence)).collect();
+        self.verdict_text = sentences.join(" ");
+        self.blocks.push(Block::Verdict { subject, word, tone, sentences });
     }
 
     /// Explains each cause once, by its simplest instance. A terminal also lists the checks that failed because of them.
@@ -470,9 +537,20 @@ impl<'run> Summary<'run> {
     }
 
     fn fault_table(&mut self) {
-        self.blocks.extend(spaced_table(fault_table(self.result, self.is_short)));
-        let began = self.result.load.began_seconds;
-        let explains_times = began > 0.0 && !self.is_short && !is_timed_by_sales(self.result);
+        let result = self.result;
+        // The remarks say why, and a table would hold only dashes.
+        if self.says_things_once && result.fault_kinds.is_empty() && result.faults.iter().all(|fault| fault.start_seconds.is_none()) {
+            return self.blocks.extend((!result.faults.is_empty()).then_some(Block::Gap));
+        }
+        // The times in the explanation of a violation or an incident count from the start of the run.
+        let has_other_times = result.verdict == RunVerdict::Violation || !load_lines::incidents::lines(result).is_empty();
+        let columns = FaultColumns {
+            counts_from_load: self.says_things_once && !has_other_times,
+            omits_time_without_leader: self.says_things_once && result.is_sale(),
+        };
+        self.blocks.extend(spaced_table(fault_table(result, columns)));
+        let began = result.load.began_seconds;
+        let explains_times = began > 0.0 && !columns.counts_from_load && !is_timed_by_sales(result);
         if explains_times && listed_faults(self.result).iter().any(|(_, fault)| fault.start_seconds.is_some()) {
             self.line("  ", &format!("Times count from the start of the run. The measurement began at {}.", seconds(began)));
         }
@@ -483,9 +561,9 @@ impl<'run> Summary<'run> {
     /// What kept faults from showing what they were meant to.
     fn fault_remarks(&mut self) {
         for (number, fault) in listed_faults(self.result) {
-            // The line `Staged` has the longest hold.
+            // The line `Held back` has the longest hold.
             let is_in_table = |remark: &str| fault.sale_point.as_deref() == Some(remark) && is_timed_by_sales(self.result);
-            for remark in fault.remarks().filter(|remark| !is_in_table(remark)).collect_vec() {
+            for remark in fault.remarks().filter(|remark| !is_in_table(remark) && !self.repeats_verdict(remark)).collect_vec() {
                 self.line(&format!("  Fault {number}: "), remark);
             }
         }
@@ -570,7 +648,7 @@ impl<'run> Summary<'run> {
         }
         for objective in &self.result.objectives {
             let lead = format!("    {} ", objective.outcome.shown().on(self.screen));
-            self.line(&lead, &objective.sentence);
+            self.line(&lead, &self.without_caveat(&objective.sentence));
         }
     }
 
@@ -623,173 +701,4 @@ pub fn verdict_word(verdict: RunVerdict) -> &'static str {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use ticketcd_base::terminal::COLUMNS;
-    use ticketcd_history::annotation::RejectionCause;
-    use ticketcd_history::run_info::RunInfo;
-    use ticketcd_judge::core::verdict::{Finding, Verdict};
-
-    use super::*;
-    use crate::deciding::build::describe;
-    use crate::deciding::waivers::{WaiverResult, WaiverState};
-    use crate::measuring::bottleneck::{LimitKind, LimitResult};
-    use crate::measuring::statistics::{LoadResult, RejectedOrders, WarmUpResult};
-
-    fn verbose(result: &RunResult, screen: Screen) -> String {
-        render_with(result, Verbosity::Verbose, screen)
-    }
-
-    fn finding(name: &str, verdict: Verdict) -> Finding {
-        let evidence: BTreeMap<String, u64> = (1..9).map(|number| (format!("things_of_kind_{number}"), 1_000 * number)).collect();
-        let reason = Some("a reason that is long enough to need a second line ".repeat(3).trim_end().to_owned());
-        Finding { reason, evidence, ..crate::testing::finding(name, verdict, &[]) }
-    }
-
-    #[test]
-    fn no_line_of_the_checks_and_limits_is_wider_than_the_terminal() {
-        let limited_by = LimitResult { by: LimitKind::Disk, sentence: "the disk is slow ".repeat(9), also: vec!["the quota ".repeat(12)] };
-        let checks = vec![finding("conservation", Verdict::Pass), finding("real_time", Verdict::Unknown)];
-        let load = LoadResult { achieved: 1, ..LoadResult::default() };
-        let text = verbose(&RunResult { checks, limited_by, load, ..describe(RunInfo::default()) }, Screen::none());
-        for line in text.lines() {
-            assert!(line.chars().count() <= COLUMNS, "{line}");
-        }
-        assert!(text.contains("1,000 things of kind 1") && text.contains("8,000 things of kind 8"), "{text}");
-        assert!(text.contains("  Bottleneck   the disk is slow"), "{text}");
-    }
-
-    fn ledger(evidence: &[(&str, u64)]) -> Vec<Finding> {
-        vec![crate::testing::finding("ledger", Verdict::Violation, evidence)]
-    }
-
-    #[test]
-    fn a_load_that_was_stopped_in_the_warm_up_is_not_shown_as_selling_nothing() {
-        let checks = ledger(&[("acknowledged", 57)]);
-        let result = RunResult { verdict: RunVerdict::Violation, checks, ..describe(RunInfo::default()) };
-        for text in [render(&result, Screen::none()), brief(&result, Screen::none())] {
-            let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
-            assert!(unwrapped.contains("before the measurement window began") && unwrapped.contains("; 57"), "{text}");
-            assert!(!text.contains("  Orders  "), "{text}");
-            assert!(text.lines().all(|line| line.chars().count() <= COLUMNS), "{text}");
-        }
-    }
-
-    #[test]
-    fn the_sentences_of_every_verdict_stand_in_one_column_and_the_checks_are_left_to_verbose() {
-        for verdict in [RunVerdict::Unknown, RunVerdict::Invalid, RunVerdict::ObjectiveMissed, RunVerdict::ProgramFailed] {
-            let (reasons, checks) = (vec!["Because.".to_owned()], vec![finding("real_time", Verdict::Unknown)]);
-            let load = LoadResult { achieved: 1, ..LoadResult::default() };
-            let text = render(&RunResult { verdict, reasons, checks, load, ..describe(RunInfo::default()) }, Screen::plain(200));
-            let word = verdict_word(verdict).to_uppercase();
-            let [first, second] = text.lines().skip_while(|line| !line.starts_with(&format!("  {word}  "))).next_array().unwrap();
-            assert_eq!(first.len() - first[2 + word.len()..].trim_start().len(), second.find("Because.").unwrap(), "{text}");
-            assert!(!text.contains("things of kind"), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_violation_is_explained_in_markdown() {
-        let checks = vec![crate::testing::found_by_ledger("lost_order", "Order r-1-1 is on no member.")];
-        let text = markdown(&RunResult { verdict: RunVerdict::Violation, checks, ..describe(RunInfo::default()) });
-        for part in ["| ledger | ❌ violation |", "1 confirmed order was lost.", "Order r-1-1 is on no member.", "This happened once"] {
-            assert!(text.contains(part), "{part} is not in: {text}");
-        }
-    }
-
-    #[test]
-    fn a_synthetic_run_is_generated_again() {
-        let line = |path: &str| {
-            let mut result = describe(RunInfo::default());
-            result.etcd.path = path.to_owned();
-            last_line(&result, std::path::Path::new("g"), Screen::none())
-        };
-        assert!(line("/bin/etcd").ends_with("g · rerun: ticketcd rerun g"));
-        assert!(line(&synthetic::origin("make it")).ends_with("g · rerun: make it --out NEW_DIR"));
-        assert!(line("synthetic").ends_with(" · g"), "the command is not recorded");
-    }
-
-    #[test]
-    fn a_pass_with_something_waived_does_not_say_that_nothing_is_wrong() {
-        let waiver = |state| WaiverResult { issue: "etcd#1".to_owned(), check: "ledger".to_owned(), until: "2026-12-31".to_owned(), state };
-        let shown = |state| {
-            let anomalies = crate::testing::found_by_ledger("lost_order", "It is lost.").anomalies;
-            let checks = vec![Finding { anomalies, ..finding("ledger", Verdict::Violation) }];
-            let result = RunResult { verdict: RunVerdict::Pass, checks, known: vec![waiver(state)], ..describe(RunInfo::default()) };
-            verbose(&result, Screen::none())
-        };
-        let waived = shown(WaiverState::Waived);
-        assert!(!waived.contains("No ticket was oversold") && waived.contains("apart from known bugs"), "{waived}");
-        assert!(waived.contains("etcd#1 and waived until 2026-12-31") && waived.contains("    waived    ledger"), "{waived}");
-        assert!(shown(WaiverState::Expired).contains("    VIOLATION ledger"));
-    }
-
-    #[test]
-    fn the_parts_of_the_orders_add_up_and_a_rejection_has_its_cause() {
-        let rejected = |cause, orders| RejectedOrders { cause, orders };
-        let load = LoadResult {
-            offered: 209,
-            achieved: 604,
-            sold: 100,
-            sold_out: 58,
-            rejected: 46,
-            unknown: 5,
-            cancelled: 3,
-            rejected_by: vec![rejected(RejectionCause::Unavailable, 40), rejected(RejectionCause::NotPaid, 6)],
-            warm_up: WarmUpResult { sold: 7, cancelled: 1 },
-            began_seconds: 2.5,
-            seconds: 10.0,
-            ..LoadResult::default()
-        };
-        let checks = ledger(&[("acknowledged", 111)]);
-        let text = verbose(&RunResult { load, checks, ..describe(RunInfo::default()) }, Screen::plain(200));
-        for part in [
-            "  Orders       209 = 100 sold + 58 sold out + 51 failed\n",
-            "  Causes       of failed or declined orders: 40 × member unavailable, 6 × reserved but not paid\n",
-            "measured from 2.5 s to 12.5 s: 209 operations offered, 604 completed (209 orders + 395 other)",
-            "  Warm-up      7 orders sold and 1 cancelled before the measurement window",
-        ] {
-            assert!(text.contains(part), "{part} is not in:\n{text}");
-        }
-    }
-
-    #[test]
-    fn every_time_counts_from_the_start_of_the_run_and_what_was_not_injected_has_a_reason() {
-        let injected = FaultResult {
-            kind: "kill".into(),
-            target: "leader".to_owned(),
-            members: Vec::new(),
-            start_seconds: Some(3.0),
-            end_seconds: Some(5.4),
-            what_happened: "killed m2".to_owned(),
-            ..FaultResult::default()
-        };
-        let reason = Some("the run was interrupted before the fault could begin".to_owned());
-        let not_injected =
-            FaultResult { start_seconds: None, end_seconds: None, what_happened: String::new(), trouble: reason, ..injected.clone() };
-        let load = LoadResult { achieved: 1, began_seconds: 2.0, ..LoadResult::default() };
-        let text = verbose(&RunResult { load, faults: vec![injected, not_injected], ..describe(RunInfo::default()) }, Screen::plain(120));
-        assert!(text.contains("1     5.0 – 7.4    kill (leader): killed m2\n"), "{text}");
-        assert!(text.contains("2     not injected kill (leader): the run was interrupted before the fault could begin\n"), "{text}");
-    }
-
-    #[test]
-    fn a_fault_that_met_no_request_says_so_in_every_summary() {
-        let fault = |requests| FaultResult { start_seconds: Some(1.0), requests_met: Some(requests), ..FaultResult::default() };
-        let result = RunResult { verdict: RunVerdict::Pass, faults: vec![fault(1), fault(0)], ..describe(RunInfo::default()) };
-        assert!(render(&result, Screen::none()).contains("Fault 2: it met no request"));
-        for text in [render(&result, Screen::none()), verbose(&result, Screen::none()), brief(&result, Screen::none())] {
-            assert_eq!(text.matches("met no request").count(), 1, "{text}");
-        }
-    }
-
-    #[test]
-    fn the_last_line_is_one_line_for_programs_and_wrapped_between_its_parts_on_a_terminal() {
-        let result = describe(RunInfo::default());
-        let directory = std::path::PathBuf::from(format!("reports/{}", "x".repeat(60)));
-        assert_eq!(last_line(&result, &directory, Screen::none()).lines().count(), 1);
-        let on_terminal = last_line(&result, &directory, Screen::plain(80));
-        assert!(on_terminal.lines().last().is_some_and(|line| line.starts_with("rerun: ticketcd rerun reports/x")), "{on_terminal}");
-    }
-}
+mod tests;

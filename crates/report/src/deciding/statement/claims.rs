@@ -11,6 +11,8 @@ use crate::measuring::coverage::Guarantee;
 use crate::numbers::counted_were;
 use crate::table::capitalized;
 
+pub(crate) const ONLY_ONE_BUYER: &str = ", but there was only one buyer, so races were not tested";
+
 #[derive(Clone, Copy)]
 enum Claim {
     NoOversell,
@@ -116,7 +118,7 @@ fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
         && result.load.rejected_because(RejectionCause::SeatTaken) == 0;
     let limit = match claims {
         _ if is_untested => ", but tickets were left, so the last one was never at stake",
-        [Claim::NoOversell, ..] if result.load.has_one_buyer() => ", but there was only one buyer, so races were not tested",
+        [Claim::NoOversell, ..] if result.load.has_one_buyer() => ONLY_ONE_BUYER,
         _ => "",
     };
     Some(format!("{}{limit}.", capitalized(&text)))

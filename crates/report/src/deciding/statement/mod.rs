@@ -264,8 +264,10 @@ pub(crate) fn most_often(load: &LoadResult) -> String {
     let failed_by = |cause| load.failures.iter().filter(|group| group.cause == cause).map(|group| group.operations).sum::<u64>();
     let with = if load.failed_operations == Some(1) { "with" } else { "most often with" };
     // The text would only name a socket or a port.
-    if load.failures.iter().map(|group| group.cause).max_by_key(|cause| failed_by(*cause)) == Some(FailureCause::Down) {
-        return format!(", {with} a member that was down");
+    match load.failures.iter().map(|group| group.cause).max_by_key(|cause| failed_by(*cause)) {
+        Some(FailureCause::Down) => return format!(", {with} a member that was down"),
+        Some(FailureCause::NoMember) => return format!(", {with} no member reachable"),
+        _ => {}
     }
     // The recorded text is the same for a request that never reached etcd.
     if matches!(CallOutcome::lost(), CallOutcome::Unknown { message, .. } if error.ends_with(message.as_str())) {

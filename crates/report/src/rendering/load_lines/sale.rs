@@ -7,6 +7,7 @@ use super::duration;
 use crate::deciding::result::RunResult;
 use crate::deciding::statement::notes::Note;
 use crate::measuring::failure_causes::{FailureCause, FailureGroup};
+use crate::measuring::orders::OrderCounts;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{counted, list};
 
@@ -41,11 +42,11 @@ pub(super) fn afterwards(result: &RunResult) -> Option<String> {
     (idle_seconds > 0.0 && !parts.is_empty()).then(|| format!("{length} with nothing to sell: {}", list(parts.iter(), "and")))
 }
 
-/// The same in a few words, if the load was set to end at the sell-out and its last orders are all there is to say.
-pub(super) fn brief_tail(result: &RunResult) -> Option<String> {
+/// The orders after the last sale, if the load was set to end at the sell-out and they are all there is to say.
+pub(super) fn last_orders(result: &RunResult) -> Option<OrderCounts> {
     let orders = result.load.order_counts().without(&result.load.sale?.orders);
     let is_brief = result.notes.contains(&Note::SoldOut.to_string()) && result.load.shed == 0;
-    (is_brief && orders.total() > 0).then(|| format!("afterwards: {}", orders.unsold().join(", ")))
+    (is_brief && orders.total() > 0).then_some(orders)
 }
 
 /// Whether a cause has cost at least a share of the orders that were not answered "sold out".

@@ -122,8 +122,7 @@ impl<'a> Choice<'a> {
         let runs =
             self.variants.iter().map(|variant| variant.measured().count() as u64).filter(|runs| *runs > 0).sorted().dedup().collect_vec();
         let (is_repeated, runs) = (runs.iter().any(|runs| *runs > 1), list(runs.iter().copied().map(count), "or"));
-        let range = "The range goes from the lowest run to the highest.";
-        notes.extend(is_repeated.then(|| format!("Each figure is the median of {runs} runs. {range}")));
+        notes.extend(is_repeated.then(|| format!("Each figure is the median of {runs} runs.")));
         for variant in self.variants.iter().filter(|variant| (1..variant.runs.len()).contains(&variant.measured().count())) {
             let runs = counted((variant.runs.len() - variant.measured().count()) as u64, "invalid or unfinished run");
             notes.push(format!("In the table of variants, the figures of {} leave out {runs}.", variant.name()));
@@ -166,7 +165,7 @@ impl Column {
         match self {
             Self::Verdict => "!verdict".to_owned(),
             Self::Median(metric) => format!("#{}", title(metric)),
-            Self::Range(_) => "#range of runs".to_owned(),
+            Self::Range(_) => "#lowest – highest".to_owned(),
             Self::Bottleneck => "bottleneck".to_owned(),
         }
     }

@@ -52,7 +52,7 @@ fn the_table_begins_with_the_values_and_has_the_marked_median_of_each_figure() {
     let matrix = timeouts();
     let text = render(&matrix, Screen::none());
     let expected = [
-        "election_timeout heartbeat_interval verdict write outage range of runs throughput put p99",
+        "election_timeout heartbeat_interval verdict write outage lowest – highest throughput put p99",
         "5s 500ms pass ≥6.9 s 5.1 s – ≥9.0 s 100/s 12 ms",
         "900ms 90ms pass 1.2 s 1.0 s – 1.5 s 100/s 12 ms",
         "9s 900ms not run - - - -",
