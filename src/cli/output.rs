@@ -81,7 +81,7 @@ pub(super) struct Judged {
     /// Print the result as JSON instead of the summary
     #[arg(long)]
     pub json: bool,
-    /// Print the full summary. It includes every check, all latencies and the effects of each fault
+    /// Print the full summary, with every check and all latencies. While a run goes on, also print every step of each fault
     #[arg(long, short)]
     pub verbose: bool,
 }

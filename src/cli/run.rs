@@ -87,7 +87,7 @@ pub(super) fn warn_of(warnings: impl IntoIterator<Item = String>) {
 pub(super) async fn run_once(options: RunOptions, live: LiveFlags, judged: &Judged) -> Result<Exit, Failure> {
     let is_indexed = options.directory.is_none();
     let run = async |page| {
-        let finished = run::run(RunOptions { page, ..options }).await?;
+        let finished = run::run(RunOptions { page, is_verbose: judged.verbose, ..options }).await?;
         let directory = finished.directory.clone();
         Ok((finished, directory))
     };

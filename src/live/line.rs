@@ -1,4 +1,5 @@
-//! The progress of a run on standard error: an updating line on a terminal, periodic lines elsewhere.
+//! The progress of a run on standard error: a line for each milestone, and between them an updating line on a terminal, or a line every
+//! few seconds elsewhere.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -12,19 +13,23 @@ use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::{MemberIndex, Nanos, nanos, seconds};
 use ticketcd_report::operations::{EndedOperation, Operations, OutcomeCounts};
 
+use super::milestones::{Milestone, Milestones, Sale};
 use super::state::{MemberState, State};
 use super::totals::{AuditProgress, Totals};
 use crate::scenario::Scenario;
 
 /// How often the line is updated.
-const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The width of the time before each line, and of the blanks behind it.
+pub(super) const TIME_COLUMNS: usize = 10;
 
 /// The width of the spinner before the line, and of the blank behind it.
 const SPINNER_COLUMNS: usize = 2;
 
-/// How often a line is printed when standard error is not a terminal. A long run must not flood the log of its job.
+/// The longest silence when standard error is not a terminal. A long run must not flood the log of its job.
 pub(super) fn plain_interval(elapsed: Duration) -> Duration {
-    Duration::from_secs(if elapsed < Duration::from_mins(10) { 5 } else { 60 })
+    Duration::from_secs(if elapsed < Duration::from_mins(10) { 4 } else { 60 })
 }
 
 /// Shows the progress of a run.
@@ -33,6 +38,10 @@ pub struct Progress {
     plain: bool,
     /// Whether only the updating line is shown: the run is one of many.
     terse: bool,
+    /// Whether every step of a fault gets a line, with its process ids and links.
+    is_verbose: bool,
+    milestones: Milestones,
+    /// When a line was last printed or updated.
     shown: Instant,
     /// The time of the latest event.
     latest: Nanos,
@@ -41,6 +50,7 @@ pub struct Progress {
     /// When the count of sales began: with the first load, and again with the measurement window.
     counting_since: Option<Nanos>,
     is_draining: bool,
+    is_load_over: bool,
     operations: Operations,
     outcomes: OutcomeCounts,
     state: State,
@@ -59,11 +69,14 @@ impl Default for Progress {
             bar,
             plain,
             terse: false,
+            is_verbose: false,
+            milestones: Milestones::default(),
             shown: now,
             latest: 0,
             clock: (0, now),
             counting_since: None,
             is_draining: false,
+            is_load_over: false,
             operations: Operations::default(),
             outcomes: OutcomeCounts::default(),
             state: State::default(),
@@ -77,14 +90,20 @@ impl Reader for Progress {
         let ended = self.operations.observe(event);
         self.count(event, ended.as_ref());
         self.totals.observe(event);
-        if let Some((at, text)) = self.state.observe(event, ended.as_ref()) {
-            self.print_event(at, &text);
+        let detail = self.state.observe(event, ended.as_ref()).map(|(at, text)| Milestone { at, text });
+        let lines = if self.is_verbose { Vec::from_iter(detail) } else { self.milestones.observe(event, detail) };
+        for line in &lines {
+            self.print(line);
         }
         Ok(())
     }
 
     fn idle(&mut self) -> io::Result<()> {
-        self.update();
+        let now = self.now();
+        if let Some(line) = self.milestones.overdue(now) {
+            self.print(&line);
+        }
+        self.update(now);
         Ok(())
     }
 
@@ -98,6 +117,20 @@ impl Progress {
     /// The progress of a run that is one of many: the updating line on a terminal, nothing elsewhere.
     pub fn of_one_of_many() -> Self {
         Self { terse: true, ..Self::default() }
+    }
+
+    /// Whether to print every step of a fault, with its process ids and links.
+    #[must_use]
+    pub fn verbose(self, is_verbose: bool) -> Self {
+        Self { is_verbose, ..self }
+    }
+
+    /// Describes the load as this sale, if it is one.
+    #[must_use]
+    pub fn selling(mut self, sale: Option<Sale>) -> Self {
+        self.state.is_sale = sale.is_some();
+        self.milestones.sale = sale;
+        self
     }
 
     /// Whether the run begins by restoring a snapshot, of which there is no event.
@@ -128,6 +161,7 @@ impl Progress {
         }
         if let Event::Phase(began) = event {
             self.is_draining = matches!(began.phase, Phase::LoadOver | Phase::Drain);
+            self.is_load_over |= self.is_draining;
         }
         match event {
             Event::Phase(began) if began.phase == Phase::Measurement => {
@@ -175,41 +209,50 @@ impl Progress {
         (self.is_draining && !names.is_empty()).then(|| format!("waiting for {names} to respond: the audit needs every member"))
     }
 
-    fn print_event(&self, at: Nanos, text: &str) {
+    fn print(&mut self, line: &Milestone) {
         if self.terse {
             return;
         }
-        let text = printable::lines(text);
-        let lead = format!("{:>7.2} s  ", seconds(at));
+        let text = printable::lines(&line.text);
+        let lead = self.lead(line.at);
         if self.plain {
             note(format_args!("{lead}{text}"));
+            self.shown = Instant::now();
         } else {
             self.bar.println(Screen::of_stderr().wrapped(&lead, &text).trim_end());
         }
     }
 
-    fn update(&mut self) {
-        let interval = if self.plain { plain_interval(Duration::from_nanos(self.latest)) } else { UPDATE_INTERVAL };
-        if self.shown.elapsed() < interval {
+    fn lead(&self, at: Nanos) -> String {
+        let decimals = if self.is_verbose { 2 } else { 1 };
+        format!("{:>TIME_COLUMNS$}", format!("{:.decimals$} s  ", seconds(at)))
+    }
+
+    fn update(&mut self, now: Nanos) {
+        // After the load, and so after Ctrl-C, somebody is waiting for the verdict, however long the run was.
+        let elapsed = if self.is_load_over { Duration::ZERO } else { Duration::from_nanos(now) };
+        let interval = if self.plain { plain_interval(elapsed) } else { UPDATE_INTERVAL };
+        if self.shown.elapsed() < interval || (self.plain && self.milestones.is_holding_back()) {
             return;
         }
         self.shown = Instant::now();
-        let now = self.now();
-        let lead = format!("{:>7.2} s  ", seconds(now));
+        let lead = self.lead(now);
         let parts = self.describe(now);
+        let columns = Screen::of_stderr().columns();
         if !self.plain {
-            self.bar.set_message(fitting(lead, &parts, Screen::of_stderr().columns().saturating_sub(SPINNER_COLUMNS)));
+            self.bar.set_message(fitting(&lead, &parts, columns.saturating_sub(SPINNER_COLUMNS)));
             self.bar.tick();
         } else if !self.terse {
-            note(format_args!("{lead}{}", parts.join(" · ")));
+            note(fitting(&lead, &parts, if self.is_verbose { usize::MAX } else { columns }));
         }
     }
 }
 
-/// As many of the parts as fit on one line: the line is replaced soon, and half a word helps nobody.
-fn fitting(lead: String, parts: &[String], columns: usize) -> String {
-    let lines = (1..=parts.len()).map(|shown| format!("{lead}{}", parts[..shown].join(" · ")));
-    lines.take_while(|line| line.chars().count() <= columns).last().unwrap_or(lead)
+/// The first part, and as many more as fit on one line: the line is replaced soon, and half a word helps nobody.
+fn fitting(lead: &str, parts: &[String], columns: usize) -> String {
+    let mut lines = (1..=parts.len()).map(|shown| format!("{lead}{}", parts[..shown].join(" · ")));
+    let shortest = lines.next().unwrap_or_default();
+    lines.take_while(|line| line.chars().count() <= columns).last().unwrap_or(shortest)
 }
 
 #[cfg(test)]
@@ -234,6 +277,6 @@ mod tests {
     #[test]
     fn a_line_has_the_parts_that_fit() {
         let parts = ["measuring: 7 orders sold", "m1 leads", "0 unknown"].map(str::to_owned);
-        assert_eq!(fitting("  1.00 s  ".to_owned(), &parts, 47), "  1.00 s  measuring: 7 orders sold · m1 leads");
+        assert_eq!(fitting("  1.00 s  ", &parts, 47), "  1.00 s  measuring: 7 orders sold · m1 leads");
     }
 }

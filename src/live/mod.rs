@@ -6,6 +6,7 @@ mod connections;
 mod double_charges;
 mod line;
 mod metrics;
+mod milestones;
 mod page;
 mod picture;
 mod race;
@@ -17,6 +18,7 @@ mod totals;
 
 pub(crate) use checking::while_checking;
 pub use line::Progress;
+pub use milestones::Sale;
 pub use page::{Page, Viewer};
 pub(crate) use sale::LiveSale;
 pub use server::{Address, open, open_for};

@@ -95,6 +95,8 @@ pub(super) struct State {
     pub(super) is_restoring: bool,
     /// Whether the warm-up has a length of zero. Its phase is recorded even then.
     pub(super) skips_warm_up: bool,
+    /// Whether the load is a sale to ticketcd's own buyers.
+    pub(super) is_sale: bool,
     /// The member whose keys of the snapshot are being read, and how many were.
     reading: Option<(MemberIndex, u64)>,
     /// The connections of the load that are open, and all that are to be opened.
@@ -229,6 +231,7 @@ impl State {
         match self.phase {
             Some(Phase::Audit) if self.audit == AuditStep::Stopping => "stopping every member",
             Some(Phase::Audit) if self.audit == AuditStep::Restarted => "auditing every member again after the restart",
+            Some(Phase::Measurement | Phase::Recovery) if self.is_sale => "selling",
             Some(Phase::Recovery) => "recovery",
             Some(Phase::WarmUp) if self.skips_warm_up => "starting",
             Some(phase) => name(phase),

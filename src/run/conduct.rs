@@ -4,6 +4,7 @@ use ticketcd_client::record::{DriverQueue, Recorder, Sink};
 use ticketcd_history::event::{Ended, Event, Invalid};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::io_reason;
+use ticketcd_history::run_info::WorkloadKind;
 use tokio_util::sync::CancellationToken;
 
 use super::capacity::{self, Outcomes};
@@ -14,7 +15,8 @@ use super::phases::run_phases;
 use super::setup::{LoadOrigin, RunError, Setup};
 use super::visit::Visit;
 use super::{generated, interrupt, readers};
-use crate::live::Progress;
+use crate::live::{Progress, Sale};
+use crate::scenario::Scenario;
 use crate::tasks::{blocking, spawn};
 
 /// Conducts a run, which `setup.interrupted` ends early. Whatever goes wrong on the way is recorded, and makes the run invalid.
@@ -69,9 +71,22 @@ fn start_recording(setup: &Setup, is_alone: bool) -> Result<(Recorder, Sink, Rec
 fn progress(setup: &Setup, is_alone: bool) -> Progress {
     let progress = if is_alone { Progress::default() } else { Progress::of_one_of_many() };
     progress
+        .verbose(setup.options.is_verbose)
+        .selling(own_sale(setup))
         .restoring(setup.prepared.snapshot().is_some())
         .beside_output(matches!(setup.load, LoadOrigin::Program(_)))
         .with_totals(&setup.options.scenario, setup.audit_progress.clone())
+}
+
+/// The sale, if ticketcd's own buyers place the orders.
+fn own_sale(setup: &Setup) -> Option<Sale> {
+    let Scenario { load, dataset, .. } = &setup.options.scenario;
+    let has_own_buyers = !matches!(setup.load, LoadOrigin::Program(_)) && setup.options.classroom.is_none();
+    if setup.info.workload != WorkloadKind::Shop || !has_own_buyers {
+        return None;
+    }
+    let gate = if load.ends_sold_out { setup.gate.clone() } else { None };
+    Some(Sale { buyers: load.buyers.into(), tickets: dataset.tickets.map(u64::from), gate })
 }
 
 fn watch_ctrl_c(setup: &Setup) -> Result<tokio::task::AbortHandle, RunError> {

@@ -96,6 +96,8 @@ pub struct RunOptions {
     pub awaits_steady_state: bool,
     /// Whether to show progress only on a terminal, and to leave the warning about a known-bad etcd release to the caller.
     pub is_quiet: bool,
+    /// Whether the progress shows every step of a fault, with its process ids and links.
+    pub is_verbose: bool,
     /// The live page that shows the run while it happens.
     pub page: Option<Page>,
     /// The class whose students place the orders, which replace the generated orders.

@@ -437,7 +437,7 @@ mod alone {
             watching
         );
         output.expect_code(0);
-        assert!(looks > 10 && output.text().contains("killed m"), "{output}");
+        assert!(looks > 10 && output.text().contains("fault 1: killed "), "{output}");
 
         // An unsafe strategy on the same cluster.
         fs::write(cluster.directory.path().join("unsafe.toml"), SCENARIO).unwrap();

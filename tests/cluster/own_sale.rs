@@ -38,7 +38,7 @@ fn faults_come_at_their_shares_although_the_crowd_is_larger_than_the_hall() {
         "run sale --events 3 --tickets 200 --buyers 400 --fault 'kill follower at 25% for 100ms' --fault 'pause any at 75% for 300ms'";
     // A claim that times out may be applied later, and the gate allows for that only for a while.
     let output = command(&words(line)).set(&["load.timeout=10s"]).arg("--out").arg(out.path()).run();
-    output.expect_code(0).expect_unwrapped("200 of 200 sold").expect_unwrapped("purchases were held up to");
+    output.expect_code(0).expect_unwrapped("200 of 200 sold").expect_unwrapped("ticketcd delayed purchases by up to");
     let sold = seats_sold_at(out.path(), |event| match event {
         Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => Some(*at),
         _ => None,
@@ -48,6 +48,38 @@ fn faults_come_at_their_shares_although_the_crowd_is_larger_than_the_hall() {
     let result = read_json(&out.path().join("result.json"));
     let reported: Vec<u64> = result["faults"].as_array().unwrap().iter().map(|fault| fault["tickets_sold"].as_u64().unwrap()).collect();
     assert!(matches!(reported[..], [50..=60, 150..=160]), "{reported:?}");
+}
+
+#[test]
+fn the_progress_has_one_line_for_each_fault_and_leaves_the_rest_to_verbose() {
+    let progress = |more: &str| {
+        let out = tempfile::tempdir().unwrap();
+        let faults = "--fault 'kill leader at 25%' --fault 'partition follower at 60% for 500ms'";
+        let run = command(&words(&format!("run sale --tickets 300 --buyers 20 {faults} {more}"))).set(&["load.timeout=10s"]);
+        let output = run.env("COLUMNS", "80").arg("--out").arg(out.path()).run();
+        output.expect_code(0);
+        output.stderr
+    };
+    let short = progress("");
+    let mut lines = short.lines();
+    let milestones = ["measuring a sale of 300 tickets to 20 buyers", "fault 1: killed the leader m", "fault 2: cut off m", "sold out"];
+    for words in milestones.into_iter().chain(["auditing every member", "checking the history"]) {
+        assert!(lines.any(|line| line.contains(&format!(" s  {words}"))), "{words:?} is missing or out of order:\n{short}");
+    }
+    assert_eq!(["fault 1:", "fault 2:"].map(|words| short.matches(words).count()), [1, 1], "{short}");
+    assert!(short.lines().all(|line| line.chars().count() <= 80), "{short}");
+    let verbose = progress("--verbose");
+    for detail in ["(pid ", "→m", "healed: "] {
+        assert!(verbose.contains(detail) && !short.contains(detail), "{detail:?}:\n{short}\n{verbose}");
+    }
+}
+
+#[test]
+fn a_log_gets_a_line_while_nothing_happens() {
+    let out = tempfile::tempdir().unwrap();
+    let until = Until::Elapsed { time: "6s", because: "the line comes after four seconds of silence" };
+    let run = command(&words("run sale --members 1 --buyers 2 --rate 20")).until(until);
+    run.arg("--out").arg(out.path()).run().expect_code(0).expect_stderr(" s  selling: ");
 }
 
 #[test]

@@ -191,7 +191,7 @@ impl Launch {
 
     /// `pods` are those of the run: the coordinator, the members, the drivers.
     fn order(&self, pods: &[Pod], existing: &ExistingPods, zones: &BTreeMap<String, String>) -> Result<Order, RunError> {
-        let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, checks_thoroughly, only_online_checks, .. } =
+        let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, checks_thoroughly, only_online_checks, is_verbose, .. } =
             self.run.options.clone();
         let mut addresses = pods.iter().filter_map(Pod::address);
         let coordinator = addresses.next().ok_or_else(|| RunError::Internal("the coordinator has no address".to_owned()))?;
@@ -222,6 +222,7 @@ impl Launch {
             fail_fast,
             checks_thoroughly,
             only_online_checks,
+            is_verbose,
             job: self.job,
             layout,
             pods: pods.iter().map(|pod| (pod.role(), pod)).chain(of_existing).map(info).collect(),

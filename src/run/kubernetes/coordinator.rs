@@ -203,6 +203,7 @@ async fn execute(
         fail_fast,
         checks_thoroughly,
         only_online_checks,
+        is_verbose,
         job,
         layout,
         pods,
@@ -215,6 +216,7 @@ async fn execute(
         fail_fast,
         checks_thoroughly,
         only_online_checks,
+        is_verbose,
         ..RunOptions::new(scenario, seed, Some(directory))
     };
     let mut run = PlannedRun::new(options);

@@ -32,6 +32,8 @@ pub(super) struct Order {
     pub(super) fail_fast: bool,
     pub(super) checks_thoroughly: bool,
     pub(super) only_online_checks: Option<Vec<String>>,
+    #[serde(default)]
+    pub(super) is_verbose: bool,
     pub(super) job: Job,
     pub(super) layout: Layout,
     pub(super) pods: Vec<PodInfo>,

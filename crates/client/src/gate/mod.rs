@@ -174,6 +174,10 @@ impl SaleGate {
         self.sold_out.cancelled().await;
     }
 
+    pub fn is_sold_out(&self) -> bool {
+        self.sold_out.is_cancelled()
+    }
+
     /// The tickets that are known to be sold, net of cancellations.
     pub fn sold(&self) -> u64 {
         self.tally.lock().sold()
