@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::ValueHint;
+use clap::{Parser, ValueHint};
 use ticketcd_base::printable;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::names::CheckName;
@@ -12,8 +12,9 @@ use ticketcd_report::{PAGE, RunVerdict, summary, with_escaped_text};
 
 use crate::live::Page;
 use crate::run::{self, RunOptions};
-use crate::scenario;
+use crate::scenario::{self, Scenario};
 
+use super::load_flags::LoadFlags;
 use super::output::create_directory;
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::{Exit, Failure, ending, print};
@@ -36,6 +37,8 @@ pub(super) struct Args {
 struct Step {
     directory: &'static str,
     scenario: &'static str,
+    /// Flags of `ticketcd run` that change the scenario.
+    flags: &'static [&'static str],
     /// `{buyers}` stands for how many there are.
     title: &'static str,
     /// The check that reports a violation; none for a pass.
@@ -43,10 +46,33 @@ struct Step {
     explanation: &'static str,
 }
 
+/// Parses a step's flags as `ticketcd run` does, so that the command that the demo prints is the one that it ran.
+#[derive(Parser)]
+#[command(no_binary_name = true)]
+struct StepFlags {
+    #[command(flatten)]
+    load: LoadFlags,
+}
+
+impl Step {
+    fn scenario(&self, args: &Args) -> Result<Scenario, Failure> {
+        let flags = StepFlags::try_parse_from(self.flags).map_err(|error| Failure::Internal(error.to_string()))?;
+        let overrides = [flags.load.overrides(args.seed, false)?, args.cluster.overrides()].concat();
+        Ok(scenario::load_with(self.scenario, &overrides)?)
+    }
+
+    /// The command that runs this step alone. Its faults get a line of their own, so that it fits 80 columns.
+    fn command(&self) -> String {
+        let words: Vec<_> = self.flags.iter().map(|flag| printable::shell::word(flag)).collect();
+        format!("ticketcd run {} {}", self.scenario, words.join(" ").replacen(" --fault", " \\\n    --fault", 1))
+    }
+}
+
 static STEPS: [Step; 3] = [
     Step {
         directory: "1-naive",
         scenario: "demo-naive",
+        flags: &[],
         title: "1. An unsafe shop: {buyers} buyers want the same tickets. Each one reads the stock, checks it and writes it back.",
         check: Some(CheckName::Oversell),
         explanation: "This violation is expected: nothing stops another buyer from writing between the read and the write. The next run fixes that.",
@@ -54,16 +80,18 @@ static STEPS: [Step; 3] = [
     Step {
         directory: "2-safe",
         scenario: "demo-safe",
+        flags: &[],
         title: "2. A safe shop: {buyers} buyers again, but etcd accepts a write only if the stock is unchanged since the read.",
         check: None,
         explanation: "When two buyers read the same stock, the second one's compare fails. That buyer reads again and retries, so nothing is oversold.",
     },
     Step {
         directory: "3-faults",
-        scenario: "demo-faults",
-        title: "3. The safe shop under faults: {buyers} buyers at once, while one leader is killed and its successor is partitioned.",
+        scenario: "sale",
+        flags: &["--tickets", "3000", "--buyers", "1000", "--fault", "kill leader at 25%", "--fault", "partition leader at 50% for 3s"],
+        title: "3. A sale under faults: {buyers} buyers compete for seats, while one leader is killed and its successor is cut off.",
         check: None,
-        explanation: "Sales stop until a new leader is elected, and then resume. Some orders fail, but none is lost or duplicated, and nothing is oversold.",
+        explanation: "Sales stop until a new leader is elected, and then resume. No order is lost or duplicated, and nothing is oversold.",
     },
 ];
 
@@ -85,12 +113,14 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let end = if ended_as_expected { "All three runs ended as expected." } else { "A run did not end as expected (see above)." };
     let report = |step: &Step| format!("  {}\n", printable::text(&parent.join(step.directory).join(PAGE).display().to_string()));
     print(&format!("{end} Open their reports in a browser:\n{}", STEPS.iter().map(report).collect::<String>()))?;
+    let [.., last] = &STEPS;
+    print(&format!("\nNow run the last sale with your own numbers and faults:\n  {}\n", last.command()))?;
     Ok(if ended_as_expected { Exit::PASS } else { Exit::UNEXPECTED })
 }
 
 /// Runs a step and returns whether it ended as expected; `None` when it was interrupted.
 async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<Page>) -> Result<Option<bool>, Failure> {
-    let scenario = scenario::load_with(step.scenario, &args.cluster.overrides())?;
+    let scenario = step.scenario(args)?;
     let screen = Screen::of_stdout();
     let buyers = count(scenario.load.buyers.into());
     print(&format!("{}\n", screen.wrapped("", &step.title.replace("{buyers}", &buyers))))?;
@@ -98,9 +128,13 @@ async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<P
     let finished = run::run(options).await?;
     let result = &with_escaped_text(&finished.result);
     if step.directory == STEPS[0].directory {
-        print(&format!("{}\n", screen.wrapped("  ", &format!("The demo uses etcd {}.", result.etcd.version))))?;
+        print(&format!("\n{}", screen.wrapped("  ", &format!("The demo uses etcd {}.", result.etcd.version))))?;
     }
-    print(&format!("{}\n{}\n", summary::brief(result, screen), summary::last_line(result, &finished.directory, screen)))?;
+    print(&format!("\n{}", summary::brief(result, screen)))?;
+    // The last line of a run is for programs. People get the reports at the end, unless the demo doesn't get there.
+    if result.interrupted || !screen.is_terminal() {
+        print(&format!("\n{}\n", summary::last_line(result, &finished.directory, screen)))?;
+    }
     if result.interrupted {
         return Ok(None);
     }
@@ -110,6 +144,6 @@ async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<P
     let expected = step.check.as_ref().map_or(Expectation::Pass, |check| Expectation::Violation(Some(check.as_str().to_owned())));
     ending::record_expectation(&expected, result, &finished.directory);
     let explanation = if as_expected { step.explanation } else { "This run did not end as expected." };
-    print(&format!("\n{}\n\n", screen.wrapped("  ", explanation)))?;
+    print(&format!("\n{}\n", screen.wrapped("  ", explanation)))?;
     Ok(Some(as_expected))
 }
