@@ -5,6 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use clap::ValueHint;
 use clap::builder::{Resettable, Str};
 use itertools::Itertools as _;
+use ticketcd_base::terminal::{Screen, note};
 
 use crate::run::{self, RunOptions};
 use crate::scenario::RunKind;
@@ -94,6 +95,10 @@ pub(super) async fn run_once(options: RunOptions, live: LiveFlags, judged: &Judg
     let finished = live.show(run).await?;
     if is_indexed && let Some(parent) = finished.directory.parent() {
         refresh_index(parent);
+    }
+    if Screen::of_stderr().is_terminal() {
+        // The summary begins a paragraph of its own below the progress lines.
+        note("");
     }
     conclude_own(&finished.result, &finished.directory, judged)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use ticketcd_client::gate::SaleGate;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
-use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, TargetRole};
+use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, NotInjected};
 use ticketcd_history::names::FaultKind;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::{MemberIndex, Nanos};
@@ -49,6 +49,7 @@ struct Succession {
 pub(super) struct Milestones {
     pub(super) sale: Option<Sale>,
     has_warmed_up: bool,
+    has_load_begun: bool,
     planned: FxHashMap<u32, Planned>,
     succession: Option<Succession>,
 }
@@ -87,6 +88,7 @@ impl Milestones {
     }
 
     fn describe_phase(&mut self, phase: Phase, detail: Option<Milestone>) -> Option<String> {
+        self.has_load_begun |= matches!(phase, Phase::Calibration | Phase::WarmUp | Phase::Measurement);
         let text = match phase {
             Phase::Calibration | Phase::WarmUp => {
                 self.has_warmed_up |= detail.is_some();
@@ -103,8 +105,9 @@ impl Milestones {
             Phase::Recovery => "all faults healed".to_owned(),
             Phase::LoadOver if self.is_sold_out() => "sold out".to_owned(),
             Phase::LoadOver => "the load is over".to_owned(),
-            Phase::Drain => return None,
-            Phase::Seed | Phase::Audit => detail?.text,
+            // Otherwise its line says why the load did not begin.
+            Phase::Drain if self.has_load_begun => return None,
+            Phase::Seed | Phase::Drain | Phase::Audit => detail?.text,
         };
         Some(text)
     }
@@ -135,11 +138,9 @@ impl Milestones {
             FaultStage::Assessed(assessment) if !assessment.had_effect => {
                 self.in_order(Some(Milestone { at: event.at, text: format!("fault {number} had no visible effect") }))
             }
-            FaultStage::NotRecovered { reason, .. } => {
-                let text = format!("fault {number}: NOT RECOVERED: {}", explain::not_recovered(&[], reason));
-                self.in_order(Some(Milestone { at: event.at, text }))
-            }
-            FaultStage::NotInjected(_) => self.in_order(detail),
+            // Whoever has pressed Ctrl-C knows why the remaining faults don't come.
+            FaultStage::NotInjected(NotInjected::Interrupted) => Vec::new(),
+            FaultStage::NotInjected(_) | FaultStage::NotRecovered { .. } => self.in_order(detail),
             FaultStage::Effect(_) | FaultStage::Assessed(_) | FaultStage::Healed { .. } => Vec::new(),
         }
     }
@@ -154,9 +155,8 @@ impl Milestones {
 /// What a fault did, without process ids and single links.
 fn describe_injection(planned: Option<&Planned>, members: &[MemberIndex], actions: &[FaultAction], leader: Option<MemberIndex>) -> String {
     if let Some(planned @ Planned { kind, target }) = planned {
-        let is_all = *target == FaultTarget::Members(TargetRole::All);
         if let Some(verb) = verb(planned).or_else(|| verb_for_disks(actions)) {
-            return format!("{verb} {}", if is_all { "every member".to_owned() } else { victims(members, leader) });
+            return format!("{verb} {}", victims(members, leader));
         }
         let is_on_links = actions.iter().any(|action| matches!(action, FaultAction::Links { .. }));
         // The first action of these two would read like a single kill or pause.
@@ -209,7 +209,7 @@ fn victims(members: &[MemberIndex], leader: Option<MemberIndex>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::fault::{ActionOutcome, ActionResult, ProcessAction, ProcessOperation};
+    use ticketcd_history::fault::{ActionOutcome, ActionResult, ProcessAction, ProcessOperation, TargetRole};
 
     use super::*;
 

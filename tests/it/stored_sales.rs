@@ -98,6 +98,9 @@ fn orders_that_are_sold_after_ctrl_c_are_not_denied() {
 #[test]
 fn a_sale_that_is_too_slow_for_its_faults_blames_no_member() {
     let summary = summary("too-slow", 4);
-    assert_says(&summary, &["only 12 had been sold", "Fault 2: it had to follow a fault that was not injected"]);
+    assert_says(
+        &summary,
+        &["only 12 had been sold", "Fault 2: pause leader was not injected: it had to follow a fault that was not injected"],
+    );
     assert!(!summary.contains("If a member failed"), "{summary}");
 }

@@ -30,9 +30,10 @@ pub(crate) fn listed_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
     numbered_faults(result).into_iter().take(if result.fault_kinds.is_empty() { ROWS_MAX } else { 0 }).collect()
 }
 
-/// Whether every fault waited for the sale, so that the tickets sold say more about it than the time.
+/// Whether every fault that began had waited for the sale, so that the tickets sold say more about it than the time.
 pub(crate) fn is_timed_by_sales(result: &RunResult) -> bool {
-    result.faults.iter().all(|fault| fault.tickets_sold.is_some())
+    let mut begun = result.faults.iter().filter(|fault| fault.start_seconds.is_some()).peekable();
+    begun.peek().is_some() && begun.all(|fault| fault.tickets_sold.is_some())
 }
 
 /// A heading, whether the table has that column, and the cell of a fault.

@@ -29,7 +29,7 @@ use crate::rendering::document::{self, Block, Format, labelled, spaced_table};
 use crate::rendering::evidence_phrases::evidence;
 use crate::rendering::facts::{checks, diagram, explanations, frequency, group_title, known_bug, short_sentences, stale_reads};
 use crate::rendering::fault_table::{
-    FaultColumns, fault_table, faults_in_a_line, is_timed_by_sales, kind_legend, kind_remarks, listed_faults, numbered_faults,
+    FaultColumns, fault_name, fault_table, faults_in_a_line, is_timed_by_sales, kind_legend, kind_remarks, listed_faults, numbered_faults,
 };
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
@@ -536,11 +536,16 @@ impl<'run> Summary<'run> {
         }
     }
 
+    /// If no fault began, the table would hold only dashes.
+    fn omits_fault_table(&self) -> bool {
+        let result = self.result;
+        self.says_things_once && result.fault_kinds.is_empty() && result.faults.iter().all(|fault| fault.start_seconds.is_none())
+    }
+
     fn fault_table(&mut self) {
         let result = self.result;
-        // The remarks say why, and a table would hold only dashes.
-        if self.says_things_once && result.fault_kinds.is_empty() && result.faults.iter().all(|fault| fault.start_seconds.is_none()) {
-            return self.blocks.extend((!result.faults.is_empty()).then_some(Block::Gap));
+        if self.omits_fault_table() {
+            return;
         }
         // The times in the explanation of a violation or an incident count from the start of the run.
         let has_other_times = result.verdict == RunVerdict::Violation || !load_lines::incidents::lines(result).is_empty();
@@ -560,13 +565,20 @@ impl<'run> Summary<'run> {
 
     /// What kept faults from showing what they were meant to.
     fn fault_remarks(&mut self) {
+        let is_alone = self.omits_fault_table();
+        let mut lines = Vec::new();
         for (number, fault) in listed_faults(self.result) {
             // The line `Held back` has the longest hold.
             let is_in_table = |remark: &str| fault.sale_point.as_deref() == Some(remark) && is_timed_by_sales(self.result);
-            for remark in fault.remarks().filter(|remark| !is_in_table(remark) && !self.repeats_verdict(remark)).collect_vec() {
-                self.line(&format!("  Fault {number}: "), remark);
+            for remark in fault.remarks().filter(|remark| !is_in_table(remark) && !self.repeats_verdict(remark)) {
+                let text = if is_alone { format!("{} was not injected: {remark}", fault_name(fault)) } else { remark.to_owned() };
+                lines.push(Block::Line { lead: format!("  Fault {number}: "), text });
             }
         }
+        if is_alone && !lines.is_empty() {
+            self.blocks.push(Block::Gap);
+        }
+        self.blocks.extend(lines);
     }
 
     /// The faults with their actions and effects.

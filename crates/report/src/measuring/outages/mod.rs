@@ -23,7 +23,7 @@ use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
 use ticketcd_history::request::Request;
@@ -66,6 +66,8 @@ pub(crate) struct Outages {
     /// Whether a request was in flight, or had just failed, when the load ended.
     was_waiting_at_end: bool,
     is_load_over: bool,
+    /// When the writes were sent that were retried after the load and have not succeeded. One that succeeds says nothing about the load.
+    unserved_retries: FxHashMap<CallId, Nanos>,
     /// Whether the load sends requests only when it likes, as a program or a class does.
     pub(crate) may_idle: bool,
 }
@@ -172,6 +174,8 @@ impl Outages {
         service.in_flight += 1;
         if !self.is_load_over {
             service.last_sent = service.last_sent.max(invoke.sent);
+        } else if access == Access::Write {
+            self.unserved_retries.insert(invoke.id, invoke.sent);
         }
         if self.may_idle {
             service.record_waiting(invoke.sent);
@@ -220,14 +224,12 @@ impl Outages {
         if load_over.is_none_or(|over| invoke.sent < over) {
             own.record_end(done);
         }
-        if !is_ok {
-            own.last_sent = own.last_sent.max(invoke.sent);
-        }
         // A response that ticketcd dropped does not begin an outage of the cluster.
         own.is_failing = !is_ok && (own.is_failing || returned.outcome != CallOutcome::lost());
         if is_ok {
             let success = Success { sent: invoke.sent, done };
             own.record_success(success);
+            self.unserved_retries.remove(&invoke.id);
             self.stranded.succeeded(done);
             self.with_quorum.record_success(success);
             if self.may_idle && own.in_flight > 0 {
@@ -366,7 +368,7 @@ impl Outages {
     /// cluster was first shown to be up after the sell-out and the last write. From then on, any success ends a write outage.
     fn end_of_writing(&self, context: &Context<'_>) -> Option<Nanos> {
         let sold_out = context.timeline.sold_out.or(context.timeline.stock_gone)?;
-        let last_write = self.services[Access::Write as usize].last_sent;
+        let last_write = self.unserved_retries.values().copied().fold(self.services[Access::Write as usize].last_sent, Nanos::max);
         self.with_quorum.first_proof_after(sold_out.max(last_write), &context.disruptions)
     }
 

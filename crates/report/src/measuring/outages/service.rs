@@ -76,7 +76,7 @@ pub(super) struct Service {
     /// How many ended, with any outcome, by tick.
     ended: Spool<(u64, u64)>,
     pub(super) in_flight: u64,
-    /// When the latest one was sent. A retry after the end of the load counts only if it fails: its success says nothing about the load.
+    /// When the latest one was sent, up to the end of the load.
     pub(super) last_sent: Nanos,
     /// Whether one has failed since the last success.
     pub(super) is_failing: bool,

@@ -526,18 +526,21 @@ fn a_write_that_failed_after_the_last_sale_begins_no_outage() {
 }
 
 #[test]
-fn a_write_that_is_resent_after_a_sold_out_load_leaves_an_outage_open_only_if_it_fails() {
-    let outage_if_retry_ends_with = |outcome| {
+fn a_write_that_is_resent_after_a_sold_out_load_leaves_an_outage_open_unless_it_succeeds() {
+    let outage_if_retry_ends_with = |outcome: Option<CallOutcome>| {
         let mut load = Load::default();
         load.serve(put, 10, 9_700);
         load.call(put(), (7_500, 10_500), timeout(), false);
         load.serve(get, 9_710, 10_000);
-        load.call(put(), (10_510, 10_520), outcome, false);
+        load.call(put(), (10_510, 10_520), outcome.clone().unwrap_or_else(ok), false);
+        if outcome.is_none() {
+            load.events.pop();
+        }
         let mut statistics = load.statistics();
         statistics.timeline.sold_out = Some(9_701 * MILLISECOND);
         statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap()
     };
-    assert_eq!([ok(), timeout()].map(|outcome| outage_if_retry_ends_with(outcome).is_lower_bound), [false, true]);
+    assert_eq!([Some(ok()), Some(timeout()), None].map(|outcome| outage_if_retry_ends_with(outcome).is_lower_bound), [false, true, true]);
 }
 
 #[test]
