@@ -167,7 +167,7 @@ mod alone {
             listed.flat_map(|row| serde_json::from_str::<BTreeMap<String, Vec<u32>>>(&row["seats"]).unwrap().into_values().flatten());
         assert!(numbers.sorted_unstable().eq(1..=5_000));
         let page = std::fs::read_to_string(directory.join("report.html")).unwrap();
-        assert!(page.contains("5,000 of 5,000 seats sold") && page.contains("<path class=\"hit "));
+        assert!(page.contains("5,000 of 5,000 seats sold") && page.contains("<path class=\"once\""));
     }
 
     #[test]

@@ -8,11 +8,16 @@ use itertools::Itertools as _;
 pub(crate) use self::over_values::Point;
 use super::axis::{Axis, MILLISECONDS, Scale, nice_step, number};
 use super::swimlanes::Span;
+use super::time_axis::TimeAxis;
 use crate::measuring::latency::PercentileDistribution;
 use crate::numbers::in_minutes;
 
 /// The largest number of columns in a chart. In a long run, each column covers several seconds.
 const COLUMNS_MAX: usize = 600;
+
+/// Up to this many columns on a shared axis, a value is drawn level across its interval. A slope from one value to the next would seem to
+/// begin before the fault that caused it.
+const STEPS_MAX: usize = 30;
 
 /// The classes of lines that cannot be named in advance, such as the rows of a matrix.
 pub(crate) const CLASSES: [&str; 8] = ["one", "two", "three", "four", "five", "six", "seven", "eight"];
@@ -63,13 +68,15 @@ pub(crate) struct Intervals {
     pub(super) start: f64,
     /// The length of the interval of each value.
     pub(super) each: f64,
-    /// Where the axis ends, if not with the last value.
+    /// Where the last interval ends, if it is not as long as the others.
     pub(super) end: Option<f64>,
+    /// The axis of the page. Without one, the axis covers exactly the intervals.
+    pub(super) shared_axis: Option<TimeAxis>,
 }
 
 impl Intervals {
     pub(crate) fn lasting(each: f64, start: f64) -> Self {
-        Self { start, each, end: None }
+        Self { start, each, end: None, shared_axis: None }
     }
 
     /// What a title calls one of them.
@@ -79,14 +86,20 @@ impl Intervals {
 
     /// The axis and the columns for these lines. Where a column covers several intervals, `merge` computes its value.
     fn arrange(self, lines: &mut [Line], merge: fn(&[Option<f64>]) -> Option<f64>) -> (Axis, Vec<Column>) {
-        let intervals = lines.iter().map(|line| line.values.len()).max().unwrap_or(0);
+        let measured = lines.iter().map(|line| line.values.len()).max().unwrap_or(0);
+        let moment = |interval: usize| match self.end {
+            Some(end) if interval == measured => end,
+            _ => self.start + interval as f64 * self.each,
+        };
+        let intervals = (0..measured).take_while(|interval| self.shared_axis.is_none_or(|axis| moment(*interval) < axis.end)).count();
         let bucket = intervals.div_ceil(COLUMNS_MAX).max(1);
         for line in lines {
+            line.values.truncate(intervals);
+            line.lower_bounds.truncate(intervals);
             line.values = line.values.chunks(bucket).map(merge).collect();
             line.lower_bounds = line.lower_bounds.chunks(bucket).map(|bounds| bounds.contains(&true)).collect();
         }
-        let moment = |interval: usize| self.start + interval as f64 * self.each;
-        let axis = Axis::seconds(self.start, self.end.unwrap_or(moment(intervals)));
+        let axis = self.shared_axis.map_or_else(|| Axis::seconds(self.start, moment(intervals)), TimeAxis::axis);
         let rounded = |at: f64| (at * 10.0).round() / 10.0;
         let column = |first: usize| {
             let (from, to) = (moment(first), moment((first + bucket).min(intervals)));
@@ -100,6 +113,10 @@ impl Intervals {
         };
         let columns = (0..intervals).step_by(bucket).map(column).collect();
         (axis, columns)
+    }
+
+    fn has_steps(self, columns: &[Column]) -> bool {
+        self.shared_axis.is_some() && columns.len() <= STEPS_MAX
     }
 }
 
@@ -125,6 +142,8 @@ pub(crate) struct Chart {
     scale: Scale,
     lines: Vec<Line>,
     bands: Vec<Band>,
+    /// Whether each value is drawn level across its column.
+    has_steps: bool,
 }
 
 /// The caption and the plot of a chart, for a picture in which several plots share an axis.
@@ -146,13 +165,14 @@ impl Chart {
     pub(crate) fn over_time(id: &str, title: &str, unit: &'static str, time: Intervals, mut lines: Vec<Line>, bands: Vec<Band>) -> Self {
         let (axis, columns) = time.arrange(&mut lines, |values| mean(values));
         let scale = Scale::linear(all_values(&lines));
-        Self { id: id.to_owned(), title: title.to_owned(), unit, heading: "Time", axis, columns, scale, lines, bands }
+        let has_steps = time.has_steps(&columns);
+        Self { id: id.to_owned(), title: title.to_owned(), unit, heading: "Time", axis, columns, scale, lines, bands, has_steps }
     }
 
     /// Draws latencies over time. A column of several seconds shows the worst of them, because a mean would hide a spike.
     pub(super) fn latency_over_time(id: &str, title: &str, time: Intervals, mut lines: Vec<Line>, bands: Vec<Band>) -> Self {
         let (axis, columns) = time.arrange(&mut lines, |values| values.iter().copied().flatten().reduce(f64::max));
-        Self { bands, ..Self::latency(id, title, "Time", axis, columns, lines) }
+        Self { bands, has_steps: time.has_steps(&columns), ..Self::latency(id, title, "Time", axis, columns, lines) }
     }
 
     /// Draws latencies over rates, which are in operations per second and in ascending order.
@@ -199,7 +219,22 @@ impl Chart {
 
     fn latency(id: &str, title: &str, heading: &'static str, axis: Axis, columns: Vec<Column>, lines: Vec<Line>) -> Self {
         let scale = Scale::logarithmic(all_values(&lines));
-        Self { id: id.to_owned(), title: title.to_owned(), unit: MILLISECONDS, heading, axis, columns, scale, lines, bands: Vec::new() }
+        Self {
+            id: id.to_owned(),
+            title: title.to_owned(),
+            unit: MILLISECONDS,
+            heading,
+            axis,
+            columns,
+            scale,
+            lines,
+            bands: Vec::new(),
+            has_steps: false,
+        }
+    }
+
+    pub(super) fn has_several_columns(&self) -> bool {
+        self.columns.len() > 1
     }
 
     pub(super) fn plot(&self) -> Plot<'_> {
@@ -219,7 +254,11 @@ impl Chart {
     }
 
     fn path(&self, line: &Line) -> String {
-        path(self.points(line))
+        if !self.has_steps {
+            return path(self.points(line));
+        }
+        let levels = self.columns.iter().zip(self.points(line));
+        path(levels.flat_map(|(column, point)| [column.left, column.right].map(|x| point.map(|(_, y)| (x, y)))))
     }
 
     fn lower_bounds(&self) -> Vec<(f64, f64, &'static str)> {
@@ -314,6 +353,14 @@ mod tests {
         let lines = vec![Line::new("residual", "one", [Some(0.0), Some(-49.9)].into_iter())];
         let page = Chart::over_time("c", "Residual", "", Intervals::lasting(1.0, 14.6), lines, Vec::new()).to_string();
         assert!(page.contains("15.6 s: residual -50") && page.contains(">15 s</span>"), "{page}");
+    }
+
+    #[test]
+    fn values_beyond_a_shared_axis_do_not_flatten_those_on_it() {
+        let time = Intervals { shared_axis: Some(TimeAxis { start: 0.0, end: 4.0 }), ..Intervals::lasting(1.0, 2.0) };
+        let lines = vec![Line::new("sold", "one", [4.0, 2.0, 9_000.0].map(Some).into_iter())];
+        let page = Chart::over_time("c", "Sales", "", time, lines, Vec::new()).to_string();
+        assert!(page.contains("M50.00 0.0h0L75.00 0.0L75.00 50.0L100.00 50.0") && !page.contains("9,000"), "{page}");
     }
 
     #[test]

@@ -1,8 +1,7 @@
-//! The hall of a sale by seat: every seat in the colour of the time at which it was sold.
+//! The hall of a sale by seat: which seats were sold, and which of them more than once.
 //!
-//! A hall is drawn in blocks, which wrap on a narrow screen. The seats of one look form one SVG path in each block, so a seat takes a few
-//! bytes. Colour is never the only sign: a sale during a fault is a square, and a seat that was sold twice is a cross. A hall
-//! of a few rows shows each seat with its number instead.
+//! The seats of one look form one SVG path in each section, so a seat takes a few bytes. Colour is never the only sign: a free seat is
+//! smaller, and a seat that was sold twice is a cross. A hall of a few rows shows each seat with its number instead.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,23 +9,19 @@ use std::fmt::Write as _;
 use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
-use ticketcd_history::{Nanos, seconds};
 use ticketcd_judge::core::verdict::{HallSales, Place, TicketSales, Verdict};
 use ticketcd_judge::shop::oversell::{self, SEATS_SOLD_TWICE};
 
 use crate::deciding::blame::harm::{seats_sold_twice, tickets_sold};
 use crate::deciding::build::Report;
-use crate::measuring::windows::Timeline;
-use crate::numbers::{self, count, counted, counted_were};
+use crate::numbers::{count, counted, counted_were};
 
-const COLUMNS: usize = 25;
-const ROWS: usize = 20;
 /// Up to this many seats in all, there is room for their numbers.
 const NUMBERED_MAX: usize = 200;
-/// The steps from the lightest colour to the darkest.
-const SHADES: u64 = 6;
-/// The steps of the legend's time scale.
-const LEGEND_STEPS: u64 = 120;
+/// A section is about this many times as wide as it is deep.
+const ASPECT_RATIO: usize = 2;
+/// The seats in a row are a multiple of this, so that a round number of seats tends to fill its last row.
+const COLUMNS_STEP: usize = 10;
 
 /// Displays as HTML that needs [`super::STYLE`].
 #[derive(Template)]
@@ -35,11 +30,6 @@ pub(crate) struct HallPlan {
     title: String,
     sentences: Vec<String>,
     sections: Vec<Section>,
-    /// The classes of the time scale from left to right, each with its share of the width.
-    scale: Vec<(usize, String)>,
-    first_sale: String,
-    last_sale: String,
-    has_fault_sales: bool,
     has_free_seats: bool,
     sold_twice: u64,
 }
@@ -48,44 +38,54 @@ pub(crate) struct HallPlan {
 struct Section {
     name: String,
     remark: String,
-    /// A section has either blocks, or the class of each seat.
-    blocks: Vec<Block>,
-    numbered: Vec<String>,
+    /// A section has either a plan, or numbered seats.
+    plan: Option<Plan>,
+    numbered: Vec<Look>,
 }
 
-struct Block {
+struct Plan {
+    columns: usize,
     rows: usize,
     /// The class and the data of each path.
-    paths: Vec<(String, String)>,
+    paths: Vec<(&'static str, String)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Look {
     Free,
-    Sold { is_in_fault: bool, shade: u64 },
+    SoldOnce,
     SoldTwice,
 }
 
 impl Look {
-    fn class(self) -> String {
+    fn of(place: Place) -> Self {
+        match place {
+            Place::Free => Self::Free,
+            Place::Sold(_) => Self::SoldOnce,
+            Place::SoldTwice => Self::SoldTwice,
+        }
+    }
+
+    fn class(self) -> &'static str {
         match self {
-            Self::Free => "free".to_owned(),
-            Self::Sold { is_in_fault, shade } => format!("{} s{shade}", if is_in_fault { "hit" } else { "calm" }),
-            Self::SoldTwice => "twice".to_owned(),
+            Self::Free => "free",
+            Self::SoldOnce => "once",
+            Self::SoldTwice => "twice",
         }
     }
 }
 
 impl HallPlan {
     /// `None` unless the run sold by seat.
-    pub(crate) fn of(Report { result, sales, statistics, .. }: &Report) -> Option<Self> {
-        let (sales, finding) = (sales.as_ref().filter(|sales| !sales.halls.is_empty())?, result.finding(&oversell::CHECK)?);
+    pub(crate) fn of(Report { result, sales, .. }: &Report) -> Option<Self> {
+        let (sales, finding) =
+            (sales.as_ref().filter(|sales| !sales.halls.is_empty() && !sales.curve.is_empty())?, result.finding(&oversell::CHECK)?);
         let sold_twice = finding.count(&SEATS_SOLD_TWICE).unwrap_or(0);
         // A damaged history can look like a double sale, and the picture must not claim more than the check does.
         if sold_twice > 0 && finding.verdict != Verdict::Violation {
             return None;
         }
-        let mut plan = Self::new(sales, sold_twice, &statistics.timeline)?;
+        let mut plan = Self::new(sales, sold_twice);
         // After a divergence, the drawing shows one member's seats, but the title must agree with the headline.
         if oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some() {
             let sold = tickets_sold(result, sales.sold).ok()?;
@@ -100,32 +100,21 @@ impl HallPlan {
         Some(plan)
     }
 
-    fn new(sales: &TicketSales, sold_twice: u64, timeline: &Timeline) -> Option<Self> {
-        let (first, last) = (sales.curve.first()?.at, sales.curve.last()?.at);
-        let look_at = |at: Nanos| Look::Sold {
-            is_in_fault: timeline.disturbed(at, at.saturating_add(1), 0),
-            shade: (at.saturating_sub(first).saturating_mul(SHADES) / (last - first + 1)).min(SHADES - 1),
-        };
-        let look = |place: &Place| match *place {
-            Place::Free => Look::Free,
-            Place::Sold(at) => look_at(at),
-            Place::SoldTwice => Look::SoldTwice,
-        };
-        let looks = sales.halls.iter().map(|hall| hall.places.iter().map(look).collect_vec()).collect_vec();
-        let steps = (0..LEGEND_STEPS).map(|step| look_at(first + (last - first) * step / (LEGEND_STEPS - 1)));
-        let is_numbered = looks.iter().flatten().count() <= NUMBERED_MAX;
-        let [first_sale, last_sale] = [first, last].map(|at| numbers::seconds(seconds(at)));
-        Some(Self {
+    fn new(sales: &TicketSales, sold_twice: u64) -> Self {
+        let places = || sales.halls.iter().flat_map(|hall| &hall.places);
+        let is_numbered = places().count() <= NUMBERED_MAX;
+        Self {
             title: title(sales, sold_twice),
             sentences: sentences(sales),
-            sections: sales.halls.iter().zip(&looks).map(|(hall, looks)| section(hall, looks, sales.types, is_numbered)).collect(),
-            scale: steps.dedup_with_count().map(|(width, look)| (width, look.class())).collect(),
-            first_sale,
-            last_sale,
-            has_fault_sales: looks.iter().flatten().any(|look| matches!(look, Look::Sold { is_in_fault: true, .. })),
-            has_free_seats: looks.iter().flatten().contains(&Look::Free),
+            sections: sales.halls.iter().map(|hall| section(hall, sales.types, is_numbered)).collect(),
+            has_free_seats: places().contains(&Place::Free),
             sold_twice,
-        })
+        }
+    }
+
+    /// Without a double sale, the picture adds little to the number of tickets sold.
+    pub(super) fn shows_double_sale(&self) -> bool {
+        self.sold_twice > 0
     }
 }
 
@@ -148,8 +137,8 @@ fn sentences(sales: &TicketSales) -> Vec<String> {
     sentences.into_iter().flatten().collect()
 }
 
-fn section(hall: &HallSales, looks: &[Look], types: u64, is_numbered: bool) -> Section {
-    let (numbered, in_blocks) = looks.split_at(if is_numbered { looks.len() } else { 0 });
+fn section(hall: &HallSales, types: u64, is_numbered: bool) -> Section {
+    let looks = hall.places.iter().copied().map(Look::of).collect_vec();
     let remarks = [
         (types > 1).then(|| format!("{} of {} sold", count(hall.sold), count(hall.seats))),
         (types > 1 && hall.sold_twice > 0).then(|| format!("{} more than once", count(hall.sold_twice))),
@@ -158,16 +147,17 @@ fn section(hall: &HallSales, looks: &[Look], types: u64, is_numbered: bool) -> S
     Section {
         name: format!("{}, {}", printable::cell(&hall.event), printable::cell(&hall.kind)),
         remark: remarks.into_iter().flatten().join(", "),
-        blocks: in_blocks.chunks(COLUMNS * ROWS).map(block).collect(),
-        numbered: numbered.iter().map(|look| look.class()).collect(),
+        plan: (!is_numbered).then(|| plan(&looks)),
+        numbered: if is_numbered { looks } else { Vec::new() },
     }
 }
 
-fn block(looks: &[Look]) -> Block {
+fn plan(looks: &[Look]) -> Plan {
+    let columns = (looks.len() * ASPECT_RATIO).isqrt().max(1).next_multiple_of(COLUMNS_STEP);
     // Each path, and where its last seat is.
     let mut paths: BTreeMap<Look, (String, (isize, isize))> = BTreeMap::new();
     for (index, look) in looks.iter().enumerate() {
-        let (column, row) = ((index % COLUMNS).cast_signed(), (index / COLUMNS).cast_signed());
+        let (column, row) = ((index % columns).cast_signed(), (index / columns).cast_signed());
         let (path, last) = paths.entry(*look).or_default();
         // A line without length is drawn as its cap. Both marks end where they began.
         let mark = if *look == Look::SoldTwice { "m-.3-.3l.6.6m0-.6l-.6.6m.3-.3" } else { "h0" };
@@ -175,52 +165,42 @@ fn block(looks: &[Look]) -> Block {
         let _ = write!(path, "m{} {}{mark}", column - last.0, row - last.1);
         *last = (column, row);
     }
-    Block { rows: looks.len().div_ceil(COLUMNS), paths: paths.into_iter().map(|(look, (path, _))| (look.class(), path)).collect() }
+    let paths = paths.into_iter().map(|(look, (path, _))| (look.class(), path)).collect();
+    Plan { columns, rows: looks.len().div_ceil(columns), paths }
 }
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::core::verdict::SalePoint;
-
     use super::*;
-    use crate::measuring::windows::{FaultHistory, SECOND};
 
-    /// A sale from 0 s to 6 s, with a fault from 2 s to 3 s.
     fn drawn(event: &str, places: Vec<Place>) -> String {
         let seats = places.len() as u64;
         let sold_twice = places.iter().filter(|place| **place == Place::SoldTwice).count() as u64;
         let hall = HallSales { event: event.to_owned(), kind: "pink".to_owned(), seats, sold: 0, sold_twice, seats_per_place: 1, places };
-        let curve = [0, 6 * SECOND].map(|at| SalePoint { at, revision: 0, sold: 0 }).into();
-        let sales = TicketSales { stock: seats, types: 1, curve, halls: vec![hall], ..TicketSales::default() };
-        let fault = FaultHistory { from: Some(2 * SECOND), until: Some(3 * SECOND), ..FaultHistory::default() };
-        HallPlan::new(&sales, sold_twice, &Timeline::default().with_faults(vec![fault])).unwrap().to_string()
+        let sales = TicketSales { stock: seats, types: 1, halls: vec![hall], ..TicketSales::default() };
+        HallPlan::new(&sales, sold_twice).to_string()
     }
 
     #[test]
     fn each_seat_is_drawn_in_its_place_with_the_look_of_its_sale() {
-        let mut places = vec![Place::Sold(0), Place::Sold(5 * SECOND / 2), Place::SoldTwice, Place::Sold(6 * SECOND)];
-        places.extend([Place::Free; COLUMNS - 3].into_iter().chain([Place::Sold(1)]));
+        let mut places = vec![Place::Sold(0), Place::Free, Place::SoldTwice];
+        places.extend([Place::Free; 28].into_iter().chain([Place::Sold(1)]));
         let numbered = drawn("Rock", places.clone());
-        for seat in [r#""calm s0">1<"#, r#""hit s2">2<"#, r#""twice">3 ×<"#, r#""free">5<"#] {
+        for seat in [r#""once">1<"#, r#""free">2<"#, r#""twice">3 ×<"#] {
             assert!(numbered.contains(seat) && !numbered.contains("<svg"), "{seat} is not in {numbered}");
         }
         places.extend([Place::Free; NUMBERED_MAX]);
         let page = drawn("<script>", places);
-        for part in [
-            r#""calm s0" d="m0 0h0m1 1h0""#,
-            r#""hit s2" d="m1 0h0""#,
-            r#""twice" d="m2 0m"#,
-            r#""calm s5" d="m3 0h0""#,
-            r#""free" d="m4 0h0"#,
-        ] {
+        for part in ["--columns:30", r#""once" d="m0 0h0m1 1h0""#, r#""twice" d="m2 0m"#, r#""free" d="m1 0h0"#] {
             assert!(page.contains(part), "{part} is not in {page}");
         }
-        assert!(page.contains("1 of 227 seats was sold more than once") && !page.contains("<script>"), "{page}");
+        assert!(page.contains("1 of 232 seats was sold more than once") && !page.contains("<script>"), "{page}");
     }
 
     #[test]
-    fn a_full_picture_is_small() {
-        let page = drawn("Rock", (0..6_000).map(|seat| Place::Sold(seat * 7_919 % 6_000 * SECOND / 1_000)).collect());
+    fn a_full_hall_is_one_small_picture() {
+        let page = drawn("Rock", (0..6_000).map(|seat| if seat % 3 == 0 { Place::Free } else { Place::Sold(seat) }).collect());
         assert!(page.len() < 60_000, "{} bytes", page.len());
+        assert_eq!(page.matches("<svg").count(), 1);
     }
 }

@@ -66,7 +66,7 @@ pub(super) fn capacity_curve(capacity: &CapacityResult) -> Chart {
     let mut steps: Vec<&CapacityStep> = capacity.steps.iter().rev().collect();
     steps.sort_by(|one, other| one.offered_per_second.total_cmp(&other.offered_per_second));
     steps.dedup_by_key(|step| step.offered_per_second);
-    let p50 = Line::new("p50", "one", steps.iter().map(|step| step.p50_ms));
+    let p50 = Line::new("p50", "median", steps.iter().map(|step| step.p50_ms));
     let p99 = Line::new("p99", "two", steps.iter().map(|step| step.p99_ms));
     let rates: Vec<f64> = steps.iter().map(|step| step.offered_per_second).collect();
     let missed = capacity.missed_at_per_second.map(|from| Band { from, to: f64::MAX, text: "An objective was missed".to_owned() });

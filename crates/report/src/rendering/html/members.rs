@@ -1,21 +1,50 @@
-//! The charts of the timeline that have a line for each member.
+//! The members of a run on its page: the charts that have a line for each of them, and the remarks about them.
 
 use super::chart::{CLASSES, Chart, Intervals, Line};
 use super::faults;
+use super::time_axis::TimeAxis;
 use crate::deciding::result::RunResult;
 use crate::measuring::disk_latency::BucketBounds;
 use crate::measuring::latency::Statistic;
 use crate::measuring::member_figures::MemberInterval;
+use crate::measuring::member_remarks::RemarkKind;
 use crate::numbers::mebibytes;
+use crate::rendering::member_table;
 
 /// The quota is drawn once a database has reached this share of it. Any earlier, it would flatten the curves.
 const QUOTA_DRAWN_SHARE: f64 = 0.1;
 
+/// Disks that are merely slower than etcd advises need neither a chart nor a warning at the top of the page.
+fn is_trouble(kind: RemarkKind) -> bool {
+    !matches!(kind, RemarkKind::DiskNearAdvice | RemarkKind::DiskAboveAdvice)
+}
+
+/// Whether a remark is about something that these charts show.
+pub(super) fn has_trouble(result: &RunResult) -> bool {
+    result.member_remarks.iter().any(|remark| is_trouble(remark.kind))
+}
+
+/// The remarks about members, each with its label.
+#[derive(Default)]
+pub(super) struct Remarks {
+    pub(super) trouble: Vec<(&'static str, String)>,
+    pub(super) advice: Vec<(&'static str, String)>,
+}
+
+pub(super) fn remarks(result: &RunResult) -> Remarks {
+    let mut remarks = Remarks::default();
+    for (remark, labelled) in result.member_remarks.iter().zip(member_table::remarks(result)) {
+        let list = if is_trouble(remark.kind) { &mut remarks.trouble } else { &mut remarks.advice };
+        list.push(labelled);
+    }
+    remarks
+}
+
 /// A chart for each figure that any member has.
-pub(super) fn charts(result: &RunResult) -> Vec<Chart> {
+pub(super) fn charts(result: &RunResult, time: TimeAxis) -> Vec<Chart> {
     let Some(series) = result.member_figures.first().map(|member| &member.series) else { return Vec::new() };
-    let (start, each) = (result.load.began_seconds, series.get(1).map_or(1.0, |interval| interval.second as f64));
-    let time = Intervals { start, each, end: Some(start + result.load.seconds) };
+    let each = series.get(1).map_or(1.0, |interval| interval.second as f64);
+    let time = Intervals { each, ..time.intervals(result) };
     let latency =
         |id, title, lines: Vec<Line>| (!lines.is_empty()).then(|| Chart::latency_over_time(id, title, time, lines, faults::bands(result)));
     let size = |id, title: &str, lines: Vec<Line>| {

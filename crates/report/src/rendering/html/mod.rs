@@ -14,6 +14,7 @@ mod run;
 mod sale;
 mod swimlanes;
 mod tiles;
+mod time_axis;
 mod timeline;
 mod trends;
 

@@ -12,10 +12,10 @@ use ticketcd_history::{Nanos, seconds};
 use ticketcd_judge::core::verdict::{OversoldType, TicketSales, Verdict};
 use ticketcd_judge::shop::{answers, oversell};
 
-use super::axis::{Axis, Scale, number};
-use super::chart::Band;
+use super::axis::{Axis, Scale, Tick, number};
 use super::faults;
 use super::swimlanes::{Span, Swimlane};
+use super::time_axis::{TimeAxis, last_incident};
 use crate::deciding::blame::harm::{behind_tickets_sold, tickets_sold};
 use crate::deciding::build::Report;
 use crate::deciding::long_run::FAULTS_MAX;
@@ -27,8 +27,8 @@ use crate::numbers::{self, LONG_SECONDS, count, counted};
 const STOCK_DRAWN_SHARE: f64 = 0.25;
 /// The room above the highest line, for its label.
 const HEADROOM: f64 = 1.2;
-/// How long the chart goes on after the last ticket is gone, as a share of the time that the sale took.
-const TAIL_SHARE: f64 = 0.2;
+/// The least distance of a level from the top, in percent of the plot.
+const LEVEL_TOP_MIN: f64 = 5.0;
 /// A step that is narrower than this percentage of the plot is drawn as a slope, because it would only make the line look ragged.
 const STEP_WIDTH_MIN: f64 = 1.0;
 /// The log can show a sale this much later than its confirmation. The chart then keeps the log's time, which the explanation has too.
@@ -40,6 +40,8 @@ const LOG_LAG_SECONDS: f64 = 1.0;
 pub struct SaleChart {
     title: String,
     sentences: Vec<String>,
+    /// The other charts of a report take their axis from here.
+    pub(super) time: TimeAxis,
     axis: Axis,
     scale: Scale,
     stock: f64,
@@ -64,13 +66,14 @@ struct Mark {
 impl SaleChart {
     /// The sale as it is `now`. None if the shop has no tickets yet.
     pub fn live(sales: &TicketSales, timeline: &Timeline, now: Nanos) -> Option<Self> {
-        Self::new(
-            sales,
-            sales.worst.as_deref(),
-            sales.first_double_sale.map(seconds),
-            timeline,
-            timeline.began(Phase::Drain).unwrap_or(now),
-        )
+        let worst = sales.worst.as_deref();
+        let mut time = whole_sale(sales, timeline, timeline.began(Phase::Drain).unwrap_or(now));
+        let (curve, stock) = worst.map_or((&sales.curve, sales.stock as f64), |worst| (&worst.curve, worst.stock as f64));
+        if let Some(last) = curve.last().filter(|last| last.sold as f64 >= stock) {
+            let fault_ends = faults::of_timeline(timeline).map(|(.., band)| band.to.min(time.end));
+            time = time.ending_after(fault_ends.fold(seconds(last.at), f64::max));
+        }
+        Self::new(sales, worst, sales.first_double_sale.map(seconds), timeline, time)
     }
 
     /// None if the run was no sale.
@@ -86,10 +89,16 @@ impl SaleChart {
         let stored = sales.first_double_sale.filter(|_| finding.verdict == Verdict::Violation).map(seconds);
         let confirmed = confirmed.and_then(|group| group.first.at_seconds);
         let double_sale = confirmed.filter(|at| stored.is_none_or(|stored| at + LOG_LAG_SECONDS < stored)).or(stored);
-        let mut chart = Self::new(sales, worst, double_sale, &statistics.timeline, ended)?;
+        let mut time = whole_sale(sales, &statistics.timeline, ended);
+        if result.load.seconds_after_sale() > 0.0 {
+            let sold_out = result.load.began_seconds + result.load.rate_seconds();
+            time = time.ending_after(sold_out.max(last_incident(result)).max(double_sale.unwrap_or(0.0)));
+        }
+        let mut chart = Self::new(sales, worst, double_sale, &statistics.timeline, time)?;
         if worst.is_none() && oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some() {
             chart.title = format!("{} of {} sold", tickets_sold(result, sales.sold).ok()?, counted(sales.stock, "ticket"));
         }
+        chart.sentences.extend(faults::longest_hold(result));
         chart.sentences.extend(caveat(result).filter(|_| worst.is_none()));
         let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);
         chart.sentences.extend(doubt.map(|reason| printable::text(reason).into_owned()));
@@ -98,7 +107,13 @@ impl SaleChart {
     }
 
     /// `double_sale` is when a seat was first sold twice, in seconds.
-    fn new(sales: &TicketSales, worst: Option<&OversoldType>, double_sale: Option<f64>, timeline: &Timeline, ended: Nanos) -> Option<Self> {
+    fn new(
+        sales: &TicketSales,
+        worst: Option<&OversoldType>,
+        double_sale: Option<f64>,
+        timeline: &Timeline,
+        time: TimeAxis,
+    ) -> Option<Self> {
         if sales.types == 0 {
             return None;
         }
@@ -110,9 +125,7 @@ impl SaleChart {
         let scale = Scale::counts(HEADROOM * if is_stock_drawn { peak.max(stock) } else { peak });
 
         let mut marks = faults::of_timeline(timeline).collect_vec();
-        let began = sales.curve.first().map(|first| first.at).into_iter().chain(timeline.began(Phase::Measurement)).min().unwrap_or(ended);
-        let last_sale = curve.last().map_or(began, |last| last.at);
-        let axis = time_axis([began, last_sale, ended].map(seconds), sold >= stock, marks.iter().map(|(.., band)| band));
+        let axis = time.axis();
 
         let (title, mut sentences) = worst.map_or_else(|| describe_shop(sales), |worst| describe_oversell(sales, worst, sold, peak));
         if marks.len() > FAULTS_MAX {
@@ -136,6 +149,7 @@ impl SaleChart {
             faults: faults::swimlane_of(marks, &axis),
             title,
             sentences,
+            time,
             axis,
             scale,
             stock,
@@ -148,6 +162,11 @@ impl SaleChart {
         self.mark.is_some()
     }
 
+    /// A label at the very top would run into the name of the faults' lane.
+    fn levels(&self) -> Vec<Tick> {
+        self.scale.ticks("").into_iter().filter(|(top, _)| *top >= LEVEL_TOP_MIN).collect()
+    }
+
     fn stock_label(&self) -> String {
         format!("{} {}", number(self.stock), if self.stock == 1.0 { "exists" } else { "exist" })
     }
@@ -157,7 +176,7 @@ impl SaleChart {
     }
 
     /// The characters that the longer of the labels' numbers needs.
-    fn digits(&self) -> usize {
+    pub(super) fn digits(&self) -> usize {
         number(self.stock.max(self.sold)).len() + if self.is_stock_drawn { 0 } else { "↑ ".chars().count() }
     }
 
@@ -182,21 +201,25 @@ fn steps(first_level: f64, points: impl Iterator<Item = (f64, f64)>) -> String {
     format!("M0 {first_level:.2}{}H100", steps.join(""))
 }
 
-/// A sale that is over in a moment would be a vertical line, so the axis leaves out the rest of the load if nothing happened in it.
-fn time_axis<'run>([began, last_sale, ended]: [f64; 3], is_sold_out: bool, faults: impl Iterator<Item = &'run Band>) -> Axis {
-    let last_event = faults.map(|fault| fault.to.min(ended)).fold(last_sale, f64::max);
-    let end = if is_sold_out { ended.min(last_event + TAIL_SHARE * (last_event - began)) } else { ended };
-    Axis::precise_seconds(began, end.max(last_sale))
+/// From the first sale, which may be in the warm-up, to the last sale or the end of the load.
+fn whole_sale(sales: &TicketSales, timeline: &Timeline, ended: Nanos) -> TimeAxis {
+    let first_sale = sales.curve.first().map(|first| first.at);
+    let start = first_sale.into_iter().chain(timeline.began(Phase::Measurement)).min().unwrap_or(ended);
+    let end = sales.curve.last().map_or(start, |last| last.at).max(ended);
+    TimeAxis { start: seconds(start), end: seconds(end) }
 }
 
 /// The title, and the sentences below it.
 fn describe_shop(sales: &TicketSales) -> (String, Vec<String>) {
-    let sold_out = match (sales.sold_out_at.len() as u64, sales.sold_out_at.first()) {
-        (_, None) => "No ticket type sold out.".to_owned(),
-        (_, Some(last)) if sales.types == 1 => format!("The last ticket was sold at {}.", moment(seconds(*last))),
-        (types, Some(first)) => {
-            let which = if types == 1 { "" } else { ", the first" };
-            format!("{} of {} sold out{which} at {}.", count(types), counted(sales.types, "ticket type"), moment(seconds(*first)))
+    let types_sold_out = sales.sold_out_at.len() as u64;
+    let is_all_gone = sales.types == 1 || types_sold_out == sales.types && sales.sold == sales.stock;
+    let sold_out = match sales.sold_out_at.first().zip(sales.sold_out_at.last()) {
+        None => "No ticket type sold out.".to_owned(),
+        Some((_, last)) if is_all_gone => format!("The last ticket was sold at {}.", numbers::seconds(seconds(*last))),
+        Some((first, _)) => {
+            let which = if types_sold_out == 1 { "" } else { ", the first" };
+            let at = numbers::seconds(seconds(*first));
+            format!("{} of {} sold out{which} at {at}.", count(types_sold_out), counted(sales.types, "ticket type"))
         }
     };
     (format!("{} of {} sold", count(sales.sold), counted(sales.stock, "ticket")), vec![sold_out])

@@ -48,6 +48,10 @@ impl Span {
         Self::new(axis, band.from, band.to, "band", band.text.clone())
     }
 
+    pub(super) fn middle(&self) -> f64 {
+        self.left + self.width / 2.0
+    }
+
     pub(super) fn labelled(self, labels: impl IntoIterator<Item = String>) -> Self {
         Self { labels: labels.into_iter().collect(), ..self }
     }

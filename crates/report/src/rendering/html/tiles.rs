@@ -10,11 +10,38 @@ use crate::deciding::result::RunResult;
 use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::{most_often, objectives};
 use crate::measuring::latency::{Clock, Statistic, Timed};
-use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
+use crate::numbers::{count, counted, list, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::{behind_tickets_sold, oversold, tickets_sold};
 use crate::rendering::load_lines::{self, has_load, sold_out};
 use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
-use crate::table::{BAD, DOUBTFUL};
+use crate::table::{BAD, capitalized};
+
+/// The class of a tile whose figure has the colour of the failed operations in the charts.
+const ERRORS: &str = "errors";
+
+/// In a benchmark without trouble, a shorter gap between two writes is ordinary latency.
+const STALL_SECONDS: f64 = 0.5;
+
+/// The most tiles in a single row, and in each of several rows.
+const SINGLE_ROW_MAX: usize = 5;
+const ROW_MAX: usize = 4;
+
+/// How tiles are arranged on a wide screen, so that every row is full.
+#[derive(Debug, PartialEq)]
+pub(super) struct Grid {
+    pub(super) columns: usize,
+    /// The first tile also takes the columns that would be left over.
+    pub(super) first_span: usize,
+}
+
+impl Grid {
+    pub(super) fn of(tiles: &[Tile]) -> Self {
+        let tiles = tiles.len().max(1);
+        let rows = if tiles <= SINGLE_ROW_MAX { 1 } else { tiles.div_ceil(ROW_MAX) };
+        let columns = tiles.div_ceil(rows);
+        Self { columns, first_span: 1 + rows * columns - tiles }
+    }
+}
 
 pub(super) struct Tile {
     pub(super) name: String,
@@ -38,7 +65,7 @@ impl Tile {
 
 /// The tiles in the order of the summary. A missed objective highlights the tile of its figure, or gets a tile of its own.
 pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
-    let of_load = [throughput, errors, latency, write_outage, concurrency, watch_latency].map(|tile| tile(result));
+    let of_load = [throughput, errors, latency, write_outage, watch_latency].map(|tile| tile(result));
     let has_load = has_load(&result.load);
     let mut tiles: Vec<Tile> =
         [tickets(result), revenue(result)].into_iter().chain(of_load.into_iter().filter(|_| has_load)).flatten().collect();
@@ -85,8 +112,8 @@ fn tickets(result: &RunResult) -> Option<Tile> {
         return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", sold, remark) });
     }
     if !is_violated(result, &CheckName::Oversell) {
-        let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(result)).join("; ");
-        return Some(Tile::new("Tickets sold", sold, remark));
+        let remark = sold_out(result).unwrap_or_default();
+        return Some(Tile::new("Tickets sold", format!("{sold} of {}", count(tickets.stock)), remark));
     }
     // The unsold tickets of other types would hide an oversell in the totals, so the tile leads with the excess.
     let (name, value, remark) = match oversold(result) {
@@ -102,11 +129,15 @@ fn tickets(result: &RunResult) -> Option<Tile> {
 fn revenue(result: &RunResult) -> Option<Tile> {
     let sources = RunFacts::from(result).revenue_by_source();
     let ((first, cents), others) = sources.split_first()?;
-    let differing =
-        others.iter().filter(|(_, other)| other != cents).map(|(source, cents)| format!("{} by {source}", money(*cents))).join(" and ");
+    let differing = others.iter().filter(|(_, other)| other != cents).chunk_by(|(_, other)| *other);
+    let differing = differing
+        .into_iter()
+        .map(|(amount, same)| format!("{} by {}", money(amount), list(same.map(|(source, _)| source), "and")))
+        .join(" and ");
     let is_violated = is_violated(result, &CheckName::Revenue);
     let remark = match (differing.is_empty(), is_violated) {
-        (true, false) => format!("the same by {}", sources.iter().map(|(source, _)| source).join(", ")),
+        (true, false) if others.is_empty() => format!("by {first}"),
+        (true, false) => format!("{} agree", list(sources.iter().map(|(source, _)| source), "and")),
         (true, true) => "the totals agree, but their parts do not".to_owned(),
         (false, _) => format!("by {first}, but {differing}"),
     };
@@ -144,34 +175,25 @@ fn errors(result: &RunResult) -> Option<Tile> {
     let tile =
         Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
     // Errors violate no guarantee, but a green verdict must not hide them.
-    Some(Tile { class: if load.all_failed() + load.shed > 0 { DOUBTFUL.class } else { "" }, ..tile })
+    Some(Tile { class: if load.all_failed() + load.shed > 0 { ERRORS } else { "" }, ..tile })
 }
 
 fn latency(result: &RunResult) -> Option<Tile> {
     let line = result.measured_main(Clock::Response)?;
     let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
     let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
-    let refusals = if line.unmeasured.sold_out > 0 { ", without sold-out responses" } else { "" };
-    Some(Tile::new("p99 latency", p99, format!("{}{refusals}; p50 {p50}", operation_title(line.operation))).showing(metric))
+    let refusals = if line.unmeasured.sold_out > 0 { "; sold-out responses are left out" } else { "" };
+    let name = format!("{} latency, p99", capitalized(&operation_title(line.operation)));
+    Some(Tile::new(&name, p99, format!("p50 {p50}{refusals}")).showing(metric))
 }
 
 fn write_outage(result: &RunResult) -> Option<Tile> {
     let whole = &result.availability.as_ref()?.whole;
     // Buyers also stop writing while they think or hold a lock, so a gap in a sale needs a sign that the cluster was in trouble.
-    let is_calm_sale = result.is_sale() && result.faults.is_empty() && whole.failed_requests == 0 && whole.without_leader().is_none();
-    let outage = whole.write_outage.filter(|_| !is_calm_sale)?;
+    let is_calm = result.faults.is_empty() && whole.failed_requests == 0 && whole.without_leader().is_none();
+    let outage = whole.write_outage.filter(|outage| !is_calm || !result.is_sale() && outage.seconds >= STALL_SECONDS)?;
     let remark = format!("began at {}", seconds(result.load.began_seconds + outage.start_seconds));
     Some(Tile::new("Longest write outage", outage.length_in(result.was_slowed())?, remark).showing(Metric::Outage(Access::Write)))
-}
-
-fn concurrency(result: &RunResult) -> Option<Tile> {
-    let peak = result.load.in_flight_peak?;
-    let (buyers, transactions) = (counted(result.load.fairness.buyers_tried, "buyer"), counted(peak.transactions, "purchase transaction"));
-    Some(match peak.orders {
-        0 => Tile::new("Peak concurrency", count(peak.requests), "requests in flight".to_owned()),
-        orders if peak.transactions == 0 => Tile::new("Peak concurrency", count(orders), format!("orders in flight, from {buyers}")),
-        orders => Tile::new("Peak concurrency", count(orders), format!("orders in flight, from {buyers}; up to {transactions} at once")),
-    })
 }
 
 fn watch_latency(result: &RunResult) -> Option<Tile> {
@@ -179,7 +201,7 @@ fn watch_latency(result: &RunResult) -> Option<Tile> {
     let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
     let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
     let source = if result.watchers.is_none() { format!("; acknowledged writes, on {OWN_WATCHES}") } else { String::new() };
-    Some(Tile::new("p99 watch latency", p99, format!("p50 {p50}{source}")).showing(metric))
+    Some(Tile::new("Watch latency, p99", p99, format!("p50 {p50}{source}")).showing(metric))
 }
 
 #[cfg(test)]
@@ -188,10 +210,19 @@ mod tests {
     use crate::deciding::result::TicketsResult;
 
     #[test]
+    fn every_row_of_tiles_is_full() {
+        for number in 1..20 {
+            let tiles = (0..number).map(|_| Tile::new("", String::new(), String::new())).collect_vec();
+            let Grid { columns, first_span } = Grid::of(&tiles);
+            assert!(columns <= SINGLE_ROW_MAX && first_span <= columns && (number - 1 + first_span).is_multiple_of(columns), "{number}");
+        }
+    }
+
+    #[test]
     fn tickets_that_came_back_in_the_warm_up_qualify_a_sell_out() {
         let sale = TicketsResult { stock: 10, sold: 6, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 };
         let mut result = RunResult { tickets: Some(sale), ..RunResult::default() };
         result.load.warm_up.cancelled = 4;
-        assert_eq!(tickets(&result).unwrap().remark, "of 10; sold out at one point");
+        assert_eq!(tickets(&result).unwrap().remark, "sold out at one point");
     }
 }

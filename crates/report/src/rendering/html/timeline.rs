@@ -4,14 +4,14 @@ use askama::Template;
 use itertools::Itertools as _;
 
 use super::axis::Axis;
-use super::chart::{Chart, Intervals, Line};
+use super::chart::{Chart, Line};
 use super::program_swimlanes::program_swimlanes;
 use super::swimlanes::{Span, Swimlane, Track};
+use super::time_axis::TimeAxis;
 use super::{faults, members};
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::Statistic;
 use crate::measuring::member_outages::{MemberOutage, OutageState};
-use crate::measuring::member_remarks::RemarkKind;
 use crate::measuring::series::SecondResult;
 use crate::numbers::seconds;
 
@@ -29,16 +29,18 @@ pub(super) struct Timeline {
     by_member: Vec<Chart>,
     /// Whether they are expanded when the page opens.
     shows_by_member: bool,
+    /// What the axis adds to the measurement window, or leaves out.
+    remarks: Vec<String>,
 }
 
 impl Timeline {
-    /// None if the run has no measurement window.
-    pub(super) fn new(result: &RunResult) -> Option<Self> {
+    /// None if the run has no measurement window. Below the chart of a sale, the faults are labelled already.
+    pub(super) fn new(result: &RunResult, time: TimeAxis, is_below_sale: bool) -> Option<Self> {
         if result.series.is_empty() {
             return None;
         }
         let began = result.load.began_seconds;
-        let axis = Axis::seconds(began, began + result.load.seconds);
+        let axis = time.axis();
         let is_complete = result.omitted.leadership == 0 && result.omitted.member_outages == 0;
         let periods: Vec<_> =
             result.members.iter().filter(|_| is_complete).map(|member| (&member.name, member_periods(result, &member.name))).collect();
@@ -48,27 +50,22 @@ impl Timeline {
             Swimlane { name: (*name).clone(), tracks: vec![Track { spans, ..Track::default() }], shading: Vec::new() }
         });
         Some(Self {
-            faults: faults::swimlane(result, &axis),
-            charts: [throughput(result), latency(result)],
+            faults: if is_below_sale { None } else { faults::swimlane(result, &axis) },
+            charts: [throughput(result, time), latency(result, time)],
             legend: legend.dedup().collect(),
             members: members.collect(),
             program: program_swimlanes(result, &axis),
-            by_member: members::charts(result),
-            shows_by_member: !result.is_sale() && result.sources().has_orders || has_member_trouble(result) || result.drift.is_some(),
+            by_member: members::charts(result, time),
+            remarks: time.remarks(result),
+            shows_by_member: !result.is_sale() && (result.sources().has_orders || members::has_trouble(result)) || result.drift.is_some(),
             axis,
         })
     }
-}
 
-/// Whether a remark is about something that the members' charts show. Disks that are merely slower than etcd advises need no chart.
-fn has_member_trouble(result: &RunResult) -> bool {
-    result.member_remarks.iter().any(|remark| !matches!(remark.kind, RemarkKind::DiskNearAdvice | RemarkKind::DiskAboveAdvice))
-}
-
-/// The intervals of the measurement window.
-pub(super) fn window(result: &RunResult) -> Intervals {
-    let start = result.load.began_seconds;
-    Intervals { start, each: result.interval_seconds() as f64, end: Some(start + result.load.seconds) }
+    /// Whether the charts have only one value each, which the tiles show better.
+    fn is_brief(&self) -> bool {
+        !self.charts.iter().any(Chart::has_several_columns)
+    }
 }
 
 /// A line of rates, which is left out if it would be zero throughout.
@@ -77,37 +74,39 @@ pub(super) fn rate_line(result: &RunResult, name: &str, class: &'static str, cou
     result.series.iter().any(|second| count(second) > 0).then(|| Line::new(name, class, rates))
 }
 
-fn throughput(result: &RunResult) -> Chart {
-    // Sold-out responses come so fast that they would flatten every other line.
-    let name = if result.load.sale.is_some() { "succeeded in the sale" } else { "succeeded" };
-    let count = |second: &SecondResult| second.sale.map_or(second.achieved, |sale| sale.succeeded_in_time);
-    let succeeded = Line::new(name, "one", result.series.iter().map(|second| Some(second.per_second(count(second)))));
-    let lines = [
-        Some(succeeded),
-        rate_line(result, "orders sold", "four", |second| second.sold),
-        rate_line(result, "failed", "errors", |second| second.failed.unwrap_or(0)),
-        rate_line(result, "shed", "three", |second| second.shed),
-    ];
-    Chart::over_time(
-        "throughput",
-        "Operations per second",
-        "",
-        window(result),
-        lines.into_iter().flatten().collect(),
-        faults::bands(result),
-    )
+/// Sold-out responses are left out, because they come so fast that they would flatten every other line.
+fn throughput(result: &RunResult, time: TimeAxis) -> Chart {
+    let mut lines = Vec::from_iter(rate_line(result, "orders sold", "one", |second| second.sold));
+    if lines.is_empty() {
+        lines.push(Line::new("succeeded", "one", result.series.iter().map(|second| Some(second.per_second(succeeded(second))))));
+    } else {
+        lines.extend(rate_line(result, "others that succeeded", "seven", |second| succeeded(second).saturating_sub(second.sold)));
+    }
+    lines.extend(rate_line(result, "failed", "errors", |second| second.failed.unwrap_or(0)));
+    lines.extend(rate_line(result, "shed", "errors dashed", |second| second.shed));
+    let title = format!("Operations per second{}", without_sold_out(result));
+    Chart::over_time("throughput", &title, "", time.intervals(result), lines, faults::bands(result))
 }
 
-fn latency(result: &RunResult) -> Chart {
+fn succeeded(second: &SecondResult) -> u64 {
+    second.sale.map_or(second.achieved, |sale| sale.succeeded_in_time)
+}
+
+/// What a title adds if the shop gave sold-out responses.
+fn without_sold_out(result: &RunResult) -> &'static str {
+    if result.load.sale.is_some() && result.load.order_counts().sold_out > 0 { ", without sold-out responses" } else { "" }
+}
+
+fn latency(result: &RunResult, time: TimeAxis) -> Chart {
     let line = |name, class, statistic: Statistic, value: fn(&SecondResult) -> Option<f64>| {
         let lower_bounds = result.series.iter().map(|second| second.response_at_least.contains(&statistic));
         Line::new(name, class, result.series.iter().map(value)).with_lower_bounds(lower_bounds)
     };
     let lines = vec![
-        line("p50", "one", Statistic::P50, |second| second.response_p50_ms),
+        line("p50", "median", Statistic::P50, |second| second.response_p50_ms),
         line("p99", "two", Statistic::P99, |second| second.response_p99_ms),
     ];
-    Chart::latency_over_time("latency", "Latency (log scale)", window(result), lines, faults::bands(result))
+    Chart::latency_over_time("latency", "Latency by start time (log scale)", time.intervals(result), lines, faults::bands(result))
 }
 
 /// What a member was at some moment.

@@ -4,14 +4,15 @@ use ticketcd_judge::core::verdict::{EventStock, StockSecond};
 
 use super::chart::{CLASSES, Chart, Intervals, Line};
 use super::faults;
-use super::timeline::{rate_line, window};
+use super::time_axis::TimeAxis;
+use super::timeline::rate_line;
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::RequestCounts;
 use crate::measuring::series::SecondResult;
 use crate::numbers::milliseconds;
 
 /// The charts that apply to every load.
-pub(super) fn load_charts(result: &RunResult) -> Vec<Chart> {
+pub(super) fn load_charts(result: &RunResult, time: TimeAxis) -> Vec<Chart> {
     let offered = rate_line(result, "offered", "two", |second| second.offered);
     let offered = offered.into_iter().chain(rate_line(result, "succeeded", "one", |second| second.achieved));
     let in_flight = [
@@ -20,23 +21,31 @@ pub(super) fn load_charts(result: &RunResult) -> Vec<Chart> {
         level_line(result, "purchase transactions", "three", |second| second.transactions_in_flight),
     ];
     let charts = [
-        requests(result),
-        by_second(result, "in-flight", &format!("In flight at the end of each {}", window(result).noun()), in_flight.into_iter().flatten()),
-        by_second(result, "offered", "Operations per second", offered),
+        requests(result, time),
+        by_second(
+            result,
+            time,
+            "in-flight",
+            &format!("In flight at the end of each {}", time.intervals(result).noun()),
+            in_flight.into_iter().flatten(),
+        ),
+        by_second(result, time, "offered", "Operations per second, with every response", offered),
     ];
     charts.into_iter().flatten().collect()
 }
 
 /// The charts of a sale.
-pub(super) fn stock_charts(result: &RunResult) -> Vec<Chart> {
+pub(super) fn stock_charts(result: &RunResult, time: TimeAxis) -> Vec<Chart> {
     let of_stock = |id, title, value: fn(&StockSecond) -> f64| {
-        by_second(result, id, title, result.stock.iter().zip(CLASSES).map(|(stock, class)| stock_line(result, stock, class, value)))
+        by_second(result, time, id, title, result.stock.iter().zip(CLASSES).map(|(stock, class)| stock_line(result, stock, class, value)))
     };
+    let has_several_types = result.tickets.as_ref().is_none_or(|tickets| tickets.types > 1);
+    let sold_out = level_line(result, "sold out", "one", |second| second.types_sold_out);
     let title = "Revenue by stock counters minus revenue by purchase records";
     let charts = [
         of_stock("stock-left", "Tickets left for the best-selling events", |second| second.left as f64),
         of_stock("stock-sold", "Tickets sold for the best-selling events", |second| second.sold as f64),
-        by_second(result, "sold-out", "Ticket types", level_line(result, "sold out", "one", |second| second.types_sold_out).into_iter()),
+        by_second(result, time, "sold-out", "Ticket types", sold_out.into_iter()).filter(|_| has_several_types),
         of_stock("residual", title, |second| second.residual_cents as f64 / 100.0).filter(|_| has_residual(result)),
     ];
     charts.into_iter().flatten().collect()
@@ -48,9 +57,10 @@ pub(super) fn has_residual(result: &RunResult) -> bool {
 }
 
 /// None if there is no line to draw.
-fn by_second(result: &RunResult, id: &str, title: &str, lines: impl Iterator<Item = Line>) -> Option<Chart> {
+fn by_second(result: &RunResult, time: TimeAxis, id: &str, title: &str, lines: impl Iterator<Item = Line>) -> Option<Chart> {
     let lines: Vec<Line> = lines.collect();
-    (!lines.is_empty() && !result.series.is_empty()).then(|| Chart::over_time(id, title, "", window(result), lines, faults::bands(result)))
+    (!lines.is_empty() && !result.series.is_empty())
+        .then(|| Chart::over_time(id, title, "", time.intervals(result), lines, faults::bands(result)))
 }
 
 /// A line of counts at the end of each second, which is left out if it would be zero throughout.
@@ -60,7 +70,7 @@ fn level_line(result: &RunResult, name: &str, class: &'static str, count: fn(&Se
 }
 
 /// Successful and failed requests, in intervals that are short enough to show an election.
-fn requests(result: &RunResult) -> Option<Chart> {
+fn requests(result: &RunResult, time: TimeAxis) -> Option<Chart> {
     let availability = result.availability.as_ref()?;
     let each = availability.interval_seconds;
     // A partial last interval would look like a drop in throughput.
@@ -75,7 +85,7 @@ fn requests(result: &RunResult) -> Option<Chart> {
         line("failed", "errors", |counts| counts.failed),
     ];
     let title = format!("Requests per second, in intervals of {}", milliseconds(each * 1e3));
-    let intervals = Intervals { each, ..window(result) };
+    let intervals = Intervals { each, end: None, ..time.intervals(result) };
     Some(Chart::over_time("availability", &title, "", intervals, lines.into_iter().flatten().collect(), faults::bands(result)))
 }
 

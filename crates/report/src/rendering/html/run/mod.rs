@@ -8,13 +8,15 @@ use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_history::sources::Author;
 
+use super::chart::Chart;
 use super::checks::CheckRows;
 use super::findings::{self, FindingDetails};
 use super::hall::HallPlan;
 use super::sale::SaleChart;
+use super::time_axis::TimeAxis;
 use super::timeline::Timeline;
-use super::{faults, latency, tiles, trends};
-use crate::deciding::result::RunResult;
+use super::{faults, latency, members, tiles, trends};
+use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::statement::web_shop;
 use crate::numbers::{count, counted};
 use crate::rendering::conclusion::{Conclusion, conclusion};
@@ -23,7 +25,7 @@ use crate::rendering::operation_table::operation_table;
 use crate::rendering::summary::{capacity_and_upgrade_as_html, verdict_word};
 use crate::rendering::surroundings::Surroundings;
 use crate::rendering::{document, fault_table, load_lines, program, sequence};
-use crate::table::Table;
+use crate::table::{Table, capitalized};
 
 #[derive(Template)]
 #[template(path = "run.html")]
@@ -32,6 +34,7 @@ pub(crate) struct Page<'run> {
     conclusion: Conclusion<'run>,
     sale: Option<SaleChart>,
     hall: Option<HallPlan>,
+    time: TimeAxis,
     timeline: Option<Timeline>,
     findings: Vec<FindingDetails<'run>>,
 }
@@ -43,8 +46,35 @@ impl<'run> Page<'run> {
         sale: Option<SaleChart>,
         hall: Option<HallPlan>,
     ) -> Self {
-        let (timeline, findings) = (Timeline::new(result), findings::all(result, surroundings));
-        Self { result, conclusion: conclusion(result), sale, hall, timeline, findings }
+        let time = sale.as_ref().map_or_else(|| TimeAxis::of_load(result), |sale| sale.time);
+        let timeline = Timeline::new(result, time, sale.as_ref().is_some_and(|sale| !sale.shows_oversell()));
+        Self { result, conclusion: conclusion(result), sale, hall, time, timeline, findings: findings::all(result, surroundings) }
+    }
+
+    /// The chart of an oversell illustrates the verdict. Any other sale begins the timeline.
+    fn sale_in_timeline(&self) -> Option<&SaleChart> {
+        self.sale.as_ref().filter(|sale| !sale.shows_oversell())
+    }
+
+    fn has_timeline(&self) -> bool {
+        self.timeline.is_some() || self.sale_in_timeline().is_some()
+    }
+
+    fn disk_advice(&self) -> Vec<(&'static str, String)> {
+        members::remarks(self.result).advice
+    }
+
+    /// Without a verdict, the notes may explain why there is none.
+    fn shows_notes(&self) -> bool {
+        !matches!(self.result.verdict, RunVerdict::Pass | RunVerdict::Violation)
+    }
+
+    fn load_charts(&self) -> Vec<Chart> {
+        trends::load_charts(self.result, self.time)
+    }
+
+    fn stock_charts(&self) -> Vec<Chart> {
+        trends::stock_charts(self.result, self.time)
     }
 
     /// The word that heads the page.
@@ -58,13 +88,13 @@ impl<'run> Page<'run> {
 
     /// What qualifies the headline figures. A disturbance comes first, because it may be the cause of the remarks about members.
     fn warnings(&self) -> Vec<(&'static str, String)> {
-        let disturbed = load_lines::disturbed(self.result).map(|sentence| (load_lines::DISTURBED, sentence));
+        let disturbed = load_lines::disturbed(self.result).map(|sentence| (load_lines::DISTURBED, format!("{}.", capitalized(&sentence))));
         let unchecked = web_shop::unchecked(self.result).map(|sentence| ("Untested", sentence));
         unchecked
             .into_iter()
             .chain(disturbed)
             .chain(load_lines::incidents::lines(self.result))
-            .chain(member_table::remarks(self.result))
+            .chain(members::remarks(self.result).trouble)
             .collect()
     }
 
@@ -94,7 +124,7 @@ impl<'run> Page<'run> {
             ("verdict", "Verdict", true),
             ("findings", "Findings", !self.findings.is_empty()),
             ("drift", "Drift", result.drift.is_some()),
-            ("timeline", "Timeline", self.timeline.is_some()),
+            ("timeline", "Timeline", self.has_timeline()),
             ("capacity", "Capacity", result.capacity.is_some()),
             ("upgrade", "Upgrade", !result.upgrade.is_empty()),
             ("faults", "Faults", !result.faults.is_empty()),

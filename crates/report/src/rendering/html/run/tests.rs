@@ -10,7 +10,7 @@ use ticketcd_judge::shop::oversell::{TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD
 use super::*;
 use crate::deciding::build::describe;
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
-use crate::deciding::result::{MemberResult, RunVerdict, TicketsResult};
+use crate::deciding::result::{MemberResult, TicketsResult};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
 use crate::measuring::latency::{Clock, PercentileDistribution, PercentilePoint, Statistic, Timed};
 use crate::measuring::leadership::LeaderPeriod;
@@ -115,7 +115,7 @@ fn the_verdict_and_its_cause_come_before_the_tiles_and_the_timeline() {
     let parts = [
         "<strong>violation</strong>",
         "was charged twice.",
-        "<div class=\"unknown\"><dt>Error rate</dt><dd>18%",
+        "<div class=\"errors\"><dt>Error rate</dt><dd>18%",
         "1.3 s<small>began at 24.6 s",
         "id=\"findings\"",
         "An order was bought more than once.",
@@ -151,6 +151,23 @@ fn faults_errors_latency_and_members_share_one_time_axis() {
     assert_in_order(timeline, &parts);
     let axes = timeline.lines().filter(|line| line.contains("class=\"axis")).collect_vec();
     assert_eq!(axes, [axes[0]; 3], "each chart and the members' lanes repeat the same labels");
+}
+
+#[test]
+fn how_far_the_sale_had_come_is_a_column_and_the_failed_operations_add_up() {
+    let mut result = result();
+    assert!(!page(&result).contains("Sold by then"));
+    let fault = &mut result.faults[0];
+    fault.sale_point = Some("it began with 25 of 100 tickets sold".to_owned());
+    fault.tickets_sold = Some(25);
+    fault.held_seconds = Some(1.5);
+    fault.failed_operations = Some(360);
+    fault.trouble = Some("m1 did not come back".to_owned());
+    let page = page(&result);
+    let parts =
+        ["\"Sold by then\">25<", "\"Purchases held\">1.5 s<", ">360<", "not due to a fault", ">4<", "Fault 1:</b> m1 did not come back"];
+    assert_in_order(&page, &parts);
+    assert!(!page.contains("it began with"));
 }
 
 #[test]
