@@ -14,11 +14,13 @@
   // A line's box is taller than its letters, and the boxes of neighbouring lines may touch.
   const letters = ({ left, right, top, bottom, height }) => ({ left, right, top: top + height / 5, bottom: bottom - height / 5 });
 
-  // "shown", "cut off", or "scrolled away" in a box that the reader can scroll.
+  // "shown", "cut off", "scrolled away" in a box that the reader can scroll, or "on hover". A bar of a chart hides the words that
+  // don't fit into it below its edge, and has them in its title.
   function visibility(element, box) {
     for (let ancestor = element; ancestor && ancestor !== document.body; ancestor = ancestor.parentElement) {
       const { overflowX, overflowY } = getComputedStyle(ancestor);
       if ((overflowX === "visible" && overflowY === "visible") || contains(ancestor.getBoundingClientRect(), box)) continue;
+      if (ancestor.title && box.top >= ancestor.getBoundingClientRect().bottom) return "on hover";
       return /auto|scroll/.test(overflowX + overflowY) ? "scrolled away" : "cut off";
     }
     return box.left + scrollX < -TOLERANCE_PX || box.right + scrollX > width + TOLERANCE_PX ? "cut off" : "shown";

@@ -1,9 +1,9 @@
 //! The pages as a browser shows them: opened in headless Chromium they log nothing to the console, request nothing from a network,
-//! and have their charts.
+//! have their charts, and fit a projector and a phone.
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use ticketcd_history::event::Event;
@@ -216,6 +216,102 @@ fn a_report_is_short_and_fits_a_phone() {
         return height > 0 && (height < 12 || left < 0 || right > innerWidth);
     }).map((label) => label.textContent).join()";
     assert_eq!(page.evaluate(illegible), "", "these labels are too small or cut off");
+}
+
+/// The plots and lanes whose horizontal axis is the time of the run.
+const OVER_TIME: &str = ":is(.sale, .timeline, .chart:has(#availability, #in-flight, #offered, #stock-left, #stock-sold, #sold-out))";
+
+/// The different values that a function has for the elements that match a selector.
+fn distinct(page: &mut OpenPage, selector: &str, function: &str) -> Vec<String> {
+    let values = page.evaluate(&format!("[...new Set([...document.querySelectorAll('{selector}')].map({function}))]"));
+    serde_json::from_value(values).unwrap()
+}
+
+fn assert_one_time_axis(page: &mut OpenPage, view: &str) {
+    let edges =
+        "(element) => { const { left, right } = element.getBoundingClientRect(); return `${Math.round(left)} ${Math.round(right)}`; }";
+    let plots = distinct(page, &format!("{OVER_TIME} :is(.plot, .tracks, .axis)"), edges);
+    assert_eq!(plots.len(), 1, "{view}: the plots have different edges: {plots:?}");
+    let axes = distinct(page, &format!("{OVER_TIME} .axis"), "(axis) => axis.innerHTML");
+    assert_eq!(axes.len(), 1, "{view}: the axes have different labels: {axes:#?}");
+    let places = "(plot) => [...plot.querySelectorAll('.band')].map((band) => band.style.cssText).join()";
+    let faults = distinct(page, &format!("{OVER_TIME} .plot"), places);
+    assert_eq!(faults.len(), 1, "{view}: the faults have different places: {faults:#?}");
+}
+
+fn assert_one_colour_for_faults(page: &mut OpenPage, view: &str) {
+    let colour = "(element) => getComputedStyle(element).backgroundColor";
+    let labels = distinct(page, ".span.fault, .span.down", colour);
+    let bands = distinct(page, ".band", colour);
+    assert!(labels.len() == 1 && bands.len() == 1, "{view}: faults are {labels:?} and {bands:?}");
+    assert!(bands[0].starts_with("rgb("), "{view}: a translucent {} would mix with other colours", bands[0]);
+    let others = distinct(page, ".line, .tiles dd", "(element) => getComputedStyle(element)[element.matches('dd') ? 'color' : 'stroke']");
+    assert!(!others.contains(&labels[0]), "{view}: something else has the colour of faults");
+}
+
+fn assert_even_tiles(page: &mut OpenPage, view: &str) {
+    let ends_of_rows = "(tile) => String(Math.round(Math.max(...[...tile.parentElement.children]
+        .filter((other) => other.offsetTop === tile.offsetTop).map((other) => other.getBoundingClientRect().right))))";
+    assert_eq!(distinct(page, ".tiles > div", ends_of_rows).len(), 1, "{view}: a row of tiles is not full");
+}
+
+/// Looks at a report on a projector and on a phone, in light and dark, with its details closed and open.
+fn assert_well_laid_out(run: &Path, has_faults: bool) {
+    succeed(run, &["report", "."]);
+    let mut page = OpenPage::open(&chromium(), &format!("file://{}", run.join("report.html").display()), PROJECTOR, false);
+    page.wait_for("document.querySelector('footer') !== null");
+    for is_open in [false, true] {
+        page.evaluate(&format!("document.querySelectorAll('details').forEach((details) => details.open = {is_open})"));
+        for size in [PROJECTOR, PHONE] {
+            page.resize(size);
+            for is_dark in [false, true] {
+                page.set_dark(is_dark);
+                let view = format!("{} at {size:?}, dark: {is_dark}, open: {is_open}", run.display());
+                assert_eq!(page.layout_problems(), Vec::<String>::new(), "{view}");
+                assert_even_tiles(&mut page, &view);
+                // The charts in closed details have no place yet.
+                if is_open {
+                    assert_one_time_axis(&mut page, &view);
+                }
+                if has_faults {
+                    assert_one_colour_for_faults(&mut page, &view);
+                }
+            }
+        }
+    }
+}
+
+/// A report is written into the run's directory, so a stored run is copied first.
+fn assert_stored_run_is_well_laid_out(stored: &str, has_faults: bool) {
+    let directory = tempfile::tempdir().unwrap();
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(stored);
+    let run = directory.path().join(source.file_name().unwrap());
+    assert!(Command::new("cp").arg("-R").arg(source).arg(&run).status().unwrap().success());
+    assert_well_laid_out(&run, has_faults);
+}
+
+#[test]
+fn the_report_of_a_sale_through_faults_is_well_laid_out() {
+    assert_stored_run_is_well_laid_out("reports/example/pass", true);
+    assert_stored_run_is_well_laid_out("tests/it/stored_sales/two-outages", true);
+}
+
+#[test]
+fn the_report_of_a_sale_that_runs_on_is_well_laid_out() {
+    assert_stored_run_is_well_laid_out("tests/it/stored_sales/runs-on", false);
+}
+
+#[test]
+fn the_report_of_a_violation_is_well_laid_out() {
+    assert_stored_run_is_well_laid_out("reports/example/violation", false);
+    let directory = tempfile::tempdir().unwrap();
+    generate(directory.path(), "run", &["--operations", "3000", "--strategy", "seats", "--mutation", "seat-sold-twice"]);
+    assert_well_laid_out(&directory.path().join("run"), false);
+}
+
+#[test]
+fn the_report_of_a_benchmark_is_well_laid_out() {
+    assert_stored_run_is_well_laid_out("tests/cluster/stored_benchmark", true);
 }
 
 #[test]
