@@ -20,7 +20,7 @@ use crate::table::Table;
 const EXPLANATION_LINES_MAX: usize = 14;
 
 /// How many reads of a run were stale and allowed to be, if any was.
-pub(crate) fn stale_reads(checks: &[Finding]) -> Option<String> {
+pub fn stale_reads(checks: &[Finding]) -> Option<String> {
     let finding = checks.iter().find(|finding| finding.is(&serializable::CHECK) && finding.verdict == Verdict::Pass)?;
     let [stale, all] = [&READS_STALE, &READS_JUDGED].map(|reads| finding.count(reads).unwrap_or_default());
     let remark = finding.reason.as_deref().unwrap_or_default();
@@ -75,9 +75,14 @@ pub(crate) fn explanations(findings: &[Finding], verbosity: Verbosity, screen: S
 
 /// How often a kind of anomaly occurred, and under which name the verbose output and `result.json` have it.
 pub(crate) fn frequency(finding: &Finding, group: &AnomalyGroup) -> String {
+    format!("{} The `{}` check reports it as `{}`.", how_often(group), finding.name, group.kind)
+}
+
+/// The same without the name of the check.
+pub(crate) fn how_often(group: &AnomalyGroup) -> String {
     // Only the refusals that no order in flight can explain are counted.
     let bound = if group.is(&FALSE_SOLD_OUT) { "at least " } else { "" };
-    format!("This happened {bound}{}. The `{}` check reports it as `{}`.", times(group.count), finding.name, group.kind)
+    format!("This happened {bound}{}.", times(group.count))
 }
 
 /// What a known bug is, and how to waive it.

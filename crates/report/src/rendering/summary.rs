@@ -7,7 +7,7 @@ use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
 use ticketcd_history::impact::{ForeignKeys, Impact};
 use ticketcd_history::sources::Author;
-use ticketcd_judge::core::verdict::{Anomaly, Verdict};
+use ticketcd_judge::core::verdict::Anomaly;
 use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
@@ -27,7 +27,7 @@ use crate::numbers::{count, counted, seconds, whole};
 use crate::rendering::conclusion::{Cause, Conclusion, conclusion};
 use crate::rendering::document::{self, Block, Format, labelled, spaced_table};
 use crate::rendering::evidence_phrases::evidence;
-use crate::rendering::facts::{checks, diagram, explanations, frequency, group_title, known_bug, short_sentences, stale_reads};
+use crate::rendering::facts::{checks, diagram, explanations, frequency, group_title, how_often, known_bug, short_sentences};
 use crate::rendering::fault_table::{
     FaultColumns, fault_name, fault_table, faults_in_a_line, is_timed_by_sales, kind_legend, kind_remarks, listed_faults, numbered_faults,
 };
@@ -36,7 +36,7 @@ use crate::rendering::operation_table::{self, operation_table, operation_title};
 use crate::rendering::{anomaly_table, impact, load_lines, program, synthetic};
 use crate::table::{Table, capitalized, plain};
 
-pub use crate::rendering::facts::Verbosity;
+pub use crate::rendering::facts::{Verbosity, stale_reads};
 pub use crate::rendering::fault_table::fault_title;
 
 /// Faults listed one by one in a verbose summary; a crash loop has many more.
@@ -130,27 +130,21 @@ pub fn causes(result: &RunResult, screen: Screen) -> String {
     summary.write()
 }
 
-/// What happened, for a class that measures nothing: the verdict with its causes, the sale, the faults and the checks that passed.
+/// What happened, for a class that measures nothing: the verdict with its causes, and the sale. It has no timings or names of checks.
 pub fn story(result: &RunResult, screen: Screen) -> String {
-    let conclusion = conclusion(result);
+    let mut conclusion = conclusion(result);
+    // A lesson can show a bug that the checks have no signature for, and then names that bug itself.
+    conclusion.blame.take_if(|blame| blame.contains("no known bug"));
     let mut summary = Summary::new(result, Format::Terminal, screen);
     summary.verdict(&conclusion);
-    summary.causes(&conclusion);
-    summary.blocks.push(Block::Gap);
-    summary.figures(
-        load_lines::overview(result, false)
-            .into_iter()
-            .filter(|(label, _)| ["Tickets", "Orders", "Throughput", load_lines::AFTERWARDS].contains(label))
-            .collect(),
-    );
-    summary.blocks.extend(load_lines::disturbed(result).map(|sentence| Block::Labelled(load_lines::DISTURBED, sentence)));
-    summary.blocks.extend(stale_reads(&result.checks).map(|sentence| Block::Labelled("Reads", sentence)));
-    let passed = result.checks.iter().filter(|finding| finding.verdict == Verdict::Pass).map(|finding| &finding.name).join(", ");
-    summary.blocks.extend((!passed.is_empty()).then(|| Block::Labelled("Checks", format!("passed: {passed}"))));
-    if conclusion.causes.is_empty() {
-        summary.upgrade();
-        summary.fault_table();
+    for cause in &conclusion.causes {
+        summary.blocks.push(Block::Gap);
+        summary.anomaly(cause.example, &conclusion.headline);
+        summary.blocks.push(Block::Paragraph(how_often(cause.group)));
     }
+    summary.blocks.push(Block::Gap);
+    summary.figures(load_lines::overview(result, false).into_iter().filter(|(label, _)| *label == "Tickets").collect());
+    summary.blocks.extend(stale_reads(&result.checks).map(|sentence| Block::Labelled("Reads", sentence)));
     summary.write()
 }
 

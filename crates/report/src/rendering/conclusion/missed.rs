@@ -205,10 +205,12 @@ mod tests {
     fn every_summary_that_prints_timings_says_that_the_run_was_disturbed() {
         for verdict in [RunVerdict::Pass, RunVerdict::Unknown, RunVerdict::Violation] {
             let (result, screen) = (RunResult { verdict, ..disturbed(1.0) }, Screen::plain(200));
-            let on_terminal = [summary::render, summary::brief, summary::story].map(|render| render(&result, screen));
+            let on_terminal = [summary::render, summary::brief].map(|render| render(&result, screen));
             for text in on_terminal.into_iter().chain([summary::markdown(&result)]) {
                 assert!(text.contains("Throughput") && text.contains("Disturbed"), "{text}");
             }
+            let story = summary::story(&result, screen);
+            assert!(!story.contains("Throughput") && !story.contains("Disturbed"), "{story}");
         }
     }
 }
