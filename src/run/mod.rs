@@ -210,7 +210,7 @@ struct Recorded {
 }
 
 /// Runs a scenario and judges it. `interrupted` ends the run; without that token, the run watches for Ctrl-C itself.
-async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
+pub(crate) async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
     adapt_to_machine(vec![&mut options.scenario]).await?;
     let page = options.page.clone();
     let is_quiet = options.is_quiet;
