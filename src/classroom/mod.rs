@@ -11,6 +11,7 @@ mod view;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -29,6 +30,10 @@ pub const BUYERS_MAX: usize = PHONES_MAX + simulated::BUYERS;
 
 /// The characters in the key of a phone.
 const KEY_LENGTH: usize = 32;
+
+/// How long the phones get to learn that the lesson is over. Those that are asleep never ask.
+const FAREWELL_TIMEOUT: Duration = Duration::from_secs(3);
+const FAREWELL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The room of one lesson. Cloning shares it.
 #[derive(Clone, Debug)]
@@ -155,8 +160,22 @@ impl Classroom {
         })
     }
 
-    pub fn finish(&self) {
-        self.change(|room| (room.stage, room.next) = (Stage::Over, None));
+    /// Ends the lesson, and waits until the phones know that. They would otherwise take the server's end for a lost connection.
+    pub async fn finish(&self) {
+        self.change(|room| {
+            room.stage = Stage::Over;
+            room.next = None;
+        });
+        let since = Instant::now();
+        let is_known_to_all = || self.room.lock().phones.iter().all(|phone| phone.has_seen_end || phone.address.is_none());
+        while !is_known_to_all() && since.elapsed() < FAREWELL_TIMEOUT {
+            tokio::time::sleep(FAREWELL_INTERVAL).await;
+        }
+    }
+
+    /// How many buyers have paid for a seat in the shown round.
+    pub(crate) fn buyers_of(&self, seat: u32) -> usize {
+        self.room.lock().seats.get((seat as usize).wrapping_sub(1)).map_or(0, Vec::len)
     }
 
     /// How many phones have joined.

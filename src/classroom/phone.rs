@@ -66,13 +66,15 @@ pub(super) struct Phone {
     pub(super) address: Option<IpAddr>,
     /// The seats that it has ordered in this round, in order.
     pub(super) taps: Vec<(u32, Told)>,
+    /// Whether it has been told that the lesson is over.
+    pub(super) has_seen_end: bool,
     /// When the current second of requests began, and how many it has had.
     requests: (Instant, u32),
 }
 
 impl Phone {
     pub(super) fn new(name: String, address: Option<IpAddr>) -> Self {
-        Self { folded_name: folded(&name), name, address, taps: Vec::new(), requests: (Instant::now(), 0) }
+        Self { folded_name: folded(&name), name, address, taps: Vec::new(), has_seen_end: false, requests: (Instant::now(), 0) }
     }
 
     pub(super) fn count_request(&mut self) -> Result<(), Refusal> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use itertools::Itertools as _;
 use serde_json::{Value, json};
 
-use super::Classroom;
 use super::phone::{SEATS_PER_PHONE_MAX, Told};
+use super::{Classroom, Stage};
 
 /// How long a phone's request waits for news. A phone cannot tell that its connection is dead until this time is over, and a class sells
 /// out in seconds. `phone.js` has the same constant.
@@ -22,7 +22,8 @@ impl Classroom {
     pub(crate) fn view_of_phone(&self, buyer: usize) -> Value {
         // Read first, so that a change in between makes the phone ask again.
         let version = *self.version.borrow();
-        let room = self.room.lock();
+        let mut room = self.room.lock();
+        room.phones[buyer].has_seen_end = room.stage == Stage::Over;
         let phone = &room.phones[buyer];
         let tap = |(seat, told): &(u32, Told)| {
             let users = room.seats.get(*seat as usize - 1).map_or(&[][..], Vec::as_slice);

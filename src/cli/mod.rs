@@ -96,8 +96,9 @@ enum Command {
     Demo(demo::Args),
     /// Teach a concept with a question, a live run and an explanation
     ///
-    /// A lesson asks a question and waits for your guess. It then runs a scenario that shows the answer, and explains what happened using
-    /// the history of that run. Without a name, this command lists the lessons.
+    /// A lesson asks a question, runs a sale that shows the answer, and explains what happened. With --live, it is shown on a page for the
+    /// projector, where you start it and step through it with the arrow keys. Otherwise it waits for your guess in the terminal. Without a
+    /// name, this command lists the lessons.
     Lesson(lesson::Args),
     /// Test and rank the purchase scripts that a class has submitted
     ///

@@ -18,8 +18,8 @@ use super::kubernetes_flags::KubernetesFlags;
 use super::scenario_flags::ScenarioFlags;
 use super::vary::{Variation, VaryFlags};
 use super::{Failure, offered};
-use crate::classroom::{Classroom, secret};
-use crate::live::{Address, Page, open_for};
+use crate::classroom::secret;
+use crate::live::{Address, Page, Slides, open_for};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Override, Scenario};
 
@@ -353,15 +353,16 @@ impl LiveFlags {
         self.show_to(None, work).await
     }
 
-    /// Like [`Self::show`], but also prints a link for the students if there is a classroom.
+    /// Like [`Self::show`], but the page shows the slides of a lesson. If the lesson has a classroom, this also prints the students' link.
     pub(super) async fn show_to<T>(
         self,
-        classroom: Option<Classroom>,
+        slides: Option<Slides>,
         work: impl AsyncFnOnce(Option<Page>) -> Result<(T, PathBuf), Failure>,
     ) -> Result<T, Failure> {
         let Some(listen) = self.live else { return Ok(work(None).await?.0) };
         // The students reach the same server, so the teacher's routes always need a token.
-        let token = token()?.or_else(|| classroom.as_ref().map(|_| secret(TEACHER_TOKEN_LENGTH)));
+        let classroom = slides.as_ref().and_then(|slides| slides.classroom.as_ref());
+        let token = token()?.or_else(|| classroom.map(|_| secret(TEACHER_TOKEN_LENGTH)));
         if token.is_none() && !listen.ip().is_loopback() {
             let message = format!("other machines can reach {listen}, so the page needs a password: set {TOKEN}");
             return Err(Failure::Usage(message));
@@ -369,7 +370,7 @@ impl LiveFlags {
         let unavailable = |error: std::io::Error| {
             Failure::NotCarriedOut(format!("cannot listen on {listen}: {}. --live=0 picks a free port", io_reason(&error)))
         };
-        let (page, server) = open_for(Address { listen, token }, classroom).await.map_err(unavailable)?;
+        let (page, server) = open_for(Address { listen, token }, slides).await.map_err(unavailable)?;
         note(format_args!("live: {}", page.url()));
         if let Some(link) = page.students_link() {
             let advice = if listen.ip().is_loopback() { " (this machine only; for phones, use --live=0.0.0.0:8099)" } else { "" };

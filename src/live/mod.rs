@@ -4,12 +4,12 @@
 mod checking;
 mod connections;
 mod double_charges;
+mod lesson;
 mod line;
 mod metrics;
 mod milestones;
 mod page;
 mod picture;
-mod race;
 mod sale;
 mod server;
 mod state;
@@ -17,6 +17,7 @@ mod students;
 mod totals;
 
 pub(crate) use checking::while_checking;
+pub use lesson::{LessonStage, Slides};
 pub use line::Progress;
 pub use milestones::Sale;
 pub use page::{Page, Viewer};

@@ -17,7 +17,7 @@ use ticketcd_history::quorum::QuorumRisk;
 use ticketcd_judge::explain::Explain;
 use ticketcd_load::table::Workload;
 use ticketcd_report::summary::verdict_word;
-use ticketcd_report::{RunResult, headline, with_escaped_text};
+use ticketcd_report::{RunResult, headline};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, Intervention, Plan, Rejection};
@@ -26,9 +26,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use super::lesson::{LessonStage, Outcome, Race, Slides, plain_sentence};
 use super::metrics;
 use super::picture::{OnSale, Painter, Picture};
-use super::race::{Race, plain_sentence};
+use super::sale::SaleCurves;
 use super::students::Entrance;
 use crate::scenario::Scenario;
 
@@ -47,6 +48,8 @@ pub struct Page {
     url: String,
     state: Arc<Mutex<PageState>>,
     pub(super) over: CancellationToken,
+    /// Set if the page is that of a lesson.
+    pub(super) slides: Option<Slides>,
     /// Set if a class buys the seats.
     pub(super) entrance: Option<Arc<Entrance>>,
 }
@@ -56,11 +59,12 @@ pub struct Page {
 struct PageState {
     title: String,
     description: String,
-    is_lesson: bool,
     is_shop: bool,
     picture: Picture,
     /// The chart of the sale, as HTML.
     sale: Option<String>,
+    /// The same as numbers, from which a lesson draws a simpler chart.
+    curves: Option<SaleCurves>,
     on_sale: Vec<OnSale>,
     /// The orders that were stored more than once.
     charged_twice: u64,
@@ -71,6 +75,7 @@ struct PageState {
     verdict: Option<[String; 2]>,
     /// The answer of a lesson, and its explanation.
     answer: Option<[String; 2]>,
+    outcome: Option<Outcome>,
     race: Option<Race>,
     controls: Option<Controls>,
     report: Option<PathBuf>,
@@ -121,8 +126,8 @@ pub(super) enum InterventionError {
 }
 
 impl Page {
-    pub(super) fn new(url: String, entrance: Option<Entrance>) -> Self {
-        Self { url, state: Arc::default(), over: CancellationToken::new(), entrance: entrance.map(Arc::new) }
+    pub(super) fn new(url: String, slides: Option<Slides>, entrance: Option<Entrance>) -> Self {
+        Self { url, state: Arc::default(), over: CancellationToken::new(), slides, entrance: entrance.map(Arc::new) }
     }
 
     /// Where the students' phones join, if a class buys the seats.
@@ -137,18 +142,12 @@ impl Page {
 
     /// Shows what will be run: the question of a lesson, or the name of a scenario.
     pub fn introduce(&self, scenario: &Scenario) {
-        let (title, description) = match &scenario.lesson {
-            Some(lesson) => {
-                let guesses = (1..).zip(&lesson.guesses).map(|(number, guess)| format!("{number}: {guess}"));
-                (&lesson.question, guesses.collect::<Vec<_>>().join(" · "))
-            }
-            None => (&scenario.name, scenario.description.clone()),
-        };
+        let lesson = scenario.lesson.as_ref().filter(|_| self.slides.is_some());
+        let title = lesson.map_or(&scenario.name, |lesson| &lesson.question);
         let mut state = self.state.lock();
         *state = PageState {
             title: printable::text(title).into_owned(),
-            description: printable::text(&description).into_owned(),
-            is_lesson: scenario.lesson.is_some(),
+            description: printable::text(&scenario.description).into_owned(),
             is_shop: scenario.load.workload == Workload::Shop,
             viewers: std::mem::take(&mut state.viewers),
             ..PageState::default()
@@ -170,9 +169,11 @@ impl Page {
         self.state.lock().on_sale = OnSale::all_of(catalogue);
     }
 
-    pub(super) fn show_sale(&self, chart: Option<String>, charged_twice: u64) {
+    pub(super) fn show_sale(&self, chart: Option<String>, curves: Option<SaleCurves>, charged_twice: u64) {
         let mut state = self.state.lock();
-        (state.sale, state.charged_twice) = (chart, charged_twice);
+        state.sale = chart;
+        state.curves = curves;
+        state.charged_twice = charged_twice;
     }
 
     /// Shows a violation that was found while the load runs.
@@ -189,10 +190,17 @@ impl Page {
 
     /// Shows how the run ended. Another one may follow.
     pub fn conclude(&self, result: &RunResult) {
-        let (verdict, race) =
-            (shown([verdict_word(result.verdict), &headline(result)]), Race::of(&with_escaped_text(result), self.entrance.is_some()));
+        let verdict = shown([verdict_word(result.verdict), &headline(result)]);
+        self.state.lock().verdict = Some(verdict);
+    }
+
+    /// Shows a class what a run has found, and how that came about. The text of the result must be escaped.
+    pub fn explain_run(&self, result: &RunResult) {
+        let outcome = Outcome::of(result);
+        let race = Race::of(result, self.entrance.as_ref().map(|entrance| &entrance.classroom));
         let mut state = self.state.lock();
-        (state.verdict, state.race) = (Some(verdict), race.filter(|_| state.is_lesson));
+        state.outcome = Some(outcome);
+        state.race = race;
     }
 
     /// Shows the answer of a lesson in place of the verdict.
@@ -213,12 +221,24 @@ impl Page {
     }
 
     /// Whether somebody looks at the page who does not have the report yet.
-    fn has_viewers(&self) -> bool {
+    pub fn has_viewers(&self) -> bool {
         self.state.lock().viewers.values().any(|asked| asked.elapsed() < GONE_AFTER)
+    }
+
+    /// Waits until nobody looks at the page.
+    pub async fn deserted(&self) {
+        while self.has_viewers() {
+            tokio::time::sleep(INTERVAL).await;
+        }
     }
 
     /// The picture as JSON, for a browser that has this name.
     pub(super) fn show(&self, viewer: Option<&str>) -> String {
+        // This is read first, so that the page never hears of a later stage than that of the run which it is shown.
+        let lesson = self.slides.as_ref().map(|slides| {
+            slides.advance_to(LessonStage::Asked);
+            slides.view()
+        });
         let mut state = self.state.lock();
         state.viewers.retain(|_, asked| asked.elapsed() < GONE_AFTER);
         state.viewers.extend(viewer.map(|viewer| (viewer.to_owned(), Instant::now())));
@@ -237,13 +257,16 @@ impl Page {
             "alarm": state.violation.as_deref().and_then(|violation| violation.split(':').next()).map(plain_sentence),
             "verdict": state.answer.as_ref().or(state.verdict.as_ref()),
             "is_answer": state.answer.is_some(),
+            "lesson": lesson,
+            "curves": state.curves,
+            "outcome": state.outcome,
             "race": state.race,
             "classroom": classroom,
             // Whether faults can be injected now.
             "is_open": state.controls.as_ref().is_some_and(|controls| !controls.asked.is_closed()),
             // Whether the report of the last run can be fetched.
             "is_over": state.report.is_some(),
-            "is_lesson": state.is_lesson,
+            "is_lesson": self.slides.is_some(),
             "is_shop": state.is_shop,
         });
         shown.to_string()
@@ -261,7 +284,8 @@ impl Page {
         if let Some(viewer) = viewer {
             state.viewers.remove(viewer);
         }
-        state.report.clone()
+        // A lesson that was stopped before its first run has no directory.
+        state.report.clone().filter(|directory| !directory.as_os_str().is_empty())
     }
 
     /// Injects a fault now. It is JSON, in the form of `inject` in a scenario.

@@ -52,7 +52,7 @@ async function request(path, { body, timeout = TIMEOUT, controller = new AbortCo
 function stageText({ name, stage, round, seats_max }) {
   if (stage === "open") return `Round ${round.number}: tap up to ${seats_max} seats. The front row is the best!`;
   if (stage === "starting") return `Round ${round.number} is about to open. Get ready!`;
-  if (stage === "over") return "The lesson's sales are over. Look at the projector.";
+  if (stage === "over") return "The lesson is over. Thank you for taking part! You can close this page.";
   return round ? `Round ${round.number} is over. Look at the projector.` : `Welcome, ${name}. The sale opens when your teacher starts it.`;
 }
 
@@ -88,16 +88,22 @@ function show(next) {
   view.owners.forEach((owners, index) => {
     const told = mine.find(({ seat }) => seat === index + 1)?.told;
     const state = owners > 1 ? "twice" : (told ?? (owners > 0 ? "taken" : "free"));
-    const label = `Seat ${index + 1}, ${{ sold: "yours", twice: "sold twice" }[state] ?? state}`;
+    const label = `Seat ${index + 1}, ${{ sold: "yours", twice: "sold more than once" }[state] ?? state}`;
     Object.assign(hall.children[index], { className: state, textContent: `${index + 1}\n${SIGNS[state]}`, ariaLabel: label });
     hall.children[index].disabled = view.stage !== "open" || state !== "free";
   });
-  const sold = mine.filter(({ told }) => told === "sold").map(({ seat }) => seat);
+  const sold = mine.filter(({ told }) => told === "sold").map(({ seat }) => seat).sort((one, other) => one - other);
   byId("mine").textContent = sold.length > 0 ? `Your ${sold.length === 1 ? "seat" : "seats"}: ${sold.join(", ")}` : "";
   byId("stage").textContent = stageText(view);
   say(...(refusal ? [refusal, "unknown"] : view.taps.length > 0 ? answerTo(view.taps[view.taps.length - 1]) : ["", ""]));
   byId("other-student").textContent = `Not ${view.name}? Join under your own name.`;
-  document.querySelector("main").hidden = false;
+  // Before the first sale and after the lesson, there is nothing to tap or to look at.
+  const isOver = view.stage === "over";
+  const hasHall = Boolean(view.round) && view.stage !== "starting" && !isOver;
+  document.querySelector("main").hidden = !hasHall;
+  document.body.classList.toggle("idle", !hasHall);
+  byId("answer").hidden = !hasHall;
+  if (isOver) byId("other-student").hidden = true;
 }
 
 async function buy(seat) {
@@ -142,7 +148,7 @@ async function follow() {
       await sleep(ok ? PAUSE : RETRY);
     } catch {
       if (++failures === 1) continue;
-      byId("stage").textContent = "There is no connection to the shop. Trying again…";
+      byId("stage").textContent = "The shop can't be reached. If the lesson is over, close this page. Trying again…";
       await sleep(RETRY);
     }
   }
@@ -152,6 +158,7 @@ function showForm() {
   // The phone chooses its key, so that it can repeat a request to join whose response was lost.
   key = Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
   byId("join").hidden = false;
+  byId("answer").hidden = false;
   byId("other-student").hidden = true;
   byId("stage").textContent = "";
 }

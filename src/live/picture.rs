@@ -29,6 +29,8 @@ const NEWS_SHOWN: usize = 4;
 const TICKETS_SHOWN: usize = 5;
 /// How many faults are shown: those in force, and then the next ones.
 const FAULTS_SHOWN: usize = 20;
+/// How many of the latest faults a lesson's chart can mark.
+const SPANS_MAX: usize = 100;
 
 /// What the page shows.
 #[derive(Debug, Default, Serialize)]
@@ -46,7 +48,19 @@ pub(super) struct Picture {
     pub(super) load: Vec<Second>,
     /// Those that are due or in force.
     pub(super) faults: Vec<FaultPicture>,
+    /// The latest faults that were injected, including those that are over.
+    fault_spans: Vec<FaultSpan>,
     pub(super) news: VecDeque<News>,
+}
+
+/// The time in which a fault was in force, in seconds since the run began.
+#[derive(Clone, Debug, Serialize)]
+struct FaultSpan {
+    kind: String,
+    members: Vec<String>,
+    from: f64,
+    /// None until the cluster has recovered from it.
+    until: Option<f64>,
 }
 
 /// How the load went in a second of the run.
@@ -132,6 +146,7 @@ pub(super) struct Painter {
     response_times: Vec<Nanos>,
     load: VecDeque<Second>,
     faults: BTreeMap<u32, LiveFault>,
+    fault_spans: BTreeMap<u32, FaultSpan>,
     sale_points: BTreeMap<u32, Share>,
     news: VecDeque<News>,
 }
@@ -219,11 +234,19 @@ impl Painter {
                     fault.name = fault_name(&fault.kind, members, actions, *leader);
                     fault.injected = Some(at);
                     fault.actions.clone_from(actions);
+                    let members = members.iter().map(|member| member.name()).collect();
+                    self.fault_spans.insert(number, FaultSpan { kind: fault.kind.clone(), members, from: seconds(at), until: None });
+                    if self.fault_spans.len() > SPANS_MAX {
+                        self.fault_spans.pop_first();
+                    }
                 }
             }
             FaultStage::Effect(_) | FaultStage::Assessed(_) => {}
             FaultStage::NotInjected(_) | FaultStage::Healed { .. } | FaultStage::NotRecovered { .. } => {
                 self.faults.remove(&number);
+                if let Some(span) = self.fault_spans.get_mut(&number) {
+                    span.until = Some(seconds(at));
+                }
             }
         }
     }
@@ -260,6 +283,7 @@ impl Painter {
             tickets: self.tickets(on_sale),
             load: self.load.iter().copied().collect(),
             faults: faults.sorted_by_key(|fault| !fault.in_force).take(FAULTS_SHOWN).collect(),
+            fault_spans: self.fault_spans.values().cloned().collect(),
             news: self.news.clone(),
         }
     }

@@ -16,9 +16,9 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::connections::{LimitedListener, Peer};
+use super::lesson::Slides;
 use super::page::{InterventionError, Page};
 use super::students::Entrance;
-use crate::classroom::Classroom;
 use crate::tasks::{blocking, boxed, spawn};
 
 /// Largest report that is handed over, bytes.
@@ -29,6 +29,16 @@ const OWN_PAGE: &str = "x-ticketcd";
 
 /// Nothing but the page's own files is loaded, and nothing is run that is not in them. Reports that the page keeps have their style in them.
 const POLICY: &str = "default-src 'none'; style-src 'self' 'unsafe-inline'; script-src 'self'; connect-src 'self'; img-src 'self' data:; frame-ancestors 'none'";
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+const STYLE_SHEET: &str = "text/css; charset=utf-8";
+
+const LESSON_SCRIPT: &str = concat!(
+    include_str!("lesson/sale.js"),
+    include_str!("lesson/hall.js"),
+    include_str!("lesson/race.js"),
+    include_str!("lesson/slides.js")
+);
 
 /// Where the page is served, and for whom.
 #[derive(Clone, Debug)]
@@ -43,14 +53,16 @@ pub async fn open(address: Address) -> std::io::Result<(Page, JoinHandle<()>)> {
     open_for(address, None).await
 }
 
-/// The same, with a link for the students if there is a classroom.
-pub async fn open_for(address: Address, classroom: Option<Classroom>) -> std::io::Result<(Page, JoinHandle<()>)> {
+/// The same with the slides of a lesson, and with a link for the students if the lesson has a classroom.
+pub async fn open_for(address: Address, slides: Option<Slides>) -> std::io::Result<(Page, JoinHandle<()>)> {
     let listener = TcpListener::bind(address.listen).await?;
     let listen = listener.local_addr()?;
     let query = address.token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
     // A browser cannot open 0.0.0.0.
     let host = if listen.ip().is_unspecified() { format!("localhost:{}", listen.port()) } else { listen.to_string() };
-    let page = Page::new(format!("http://{host}/{query}"), classroom.map(|classroom| Entrance::new(classroom, listen)));
+    let classroom = slides.as_ref().and_then(|slides| slides.classroom.clone());
+    let front_page = if slides.is_some() { include_str!("lesson/slides.html") } else { include_str!("page.html") };
+    let page = Page::new(format!("http://{host}/{query}"), slides, classroom.map(|classroom| Entrance::new(classroom, listen)));
     let guarded = Router::new()
         .route("/picture", get(picture))
         .route("/metrics", get(figures))
@@ -58,15 +70,20 @@ pub async fn open_for(address: Address, classroom: Option<Classroom>) -> std::io
         .route("/faults", post(inject))
         .route("/heal", post(heal))
         .route("/qr.svg", get(qr_code))
-        .route("/round/start", post(|State(page)| async move { control_round(&page, Classroom::start) }))
-        .route("/round/end", post(|State(page)| async move { control_round(&page, Classroom::end_sale) }))
+        .route("/round/start", post(|State(page)| async move { control_lesson(&page, Slides::start_sale) }))
+        .route("/round/end", post(|State(page)| async move { control_lesson(&page, Slides::end_sale) }))
+        .route("/lesson/end", post(|State(page)| async move { control_lesson(&page, Slides::end_lesson) }))
         .route_layer(from_fn_with_state(address, guard));
     let routes = Router::new()
-        .route("/", get(|| asset("text/html; charset=utf-8", include_str!("page.html"))))
-        .route("/page.js", get(|| asset("text/javascript; charset=utf-8", include_str!("page.js"))))
-        .route("/lesson.js", get(|| asset("text/javascript; charset=utf-8", include_str!("lesson.js"))))
-        .route("/page.css", get(|| asset("text/css; charset=utf-8", include_str!("page.css"))))
-        .route("/style.css", get(|| asset("text/css; charset=utf-8", STYLE)))
+        .route("/", get(move || asset("text/html; charset=utf-8", front_page)))
+        .route("/page.js", get(|| asset(SCRIPT, include_str!("page.js"))))
+        .route("/connection.js", get(|| asset(SCRIPT, include_str!("connection.js"))))
+        .route("/cluster.js", get(|| asset(SCRIPT, include_str!("cluster.js"))))
+        .route("/lesson.js", get(|| asset(SCRIPT, LESSON_SCRIPT)))
+        .route("/page.css", get(|| asset(STYLE_SHEET, include_str!("page.css"))))
+        .route("/cluster.css", get(|| asset(STYLE_SHEET, include_str!("cluster.css"))))
+        .route("/lesson.css", get(|| asset(STYLE_SHEET, include_str!("lesson/slides.css"))))
+        .route("/style.css", get(|| asset(STYLE_SHEET, STYLE)))
         .merge(guarded)
         .with_state(page.clone());
     let students = page.entrance.as_ref().map(|entrance| entrance.routes(page.over.clone()));
@@ -155,10 +172,10 @@ async fn qr_code(State(page): State<Page>) -> Response {
     ([(header::CONTENT_TYPE, "image/svg+xml")], image).into_response()
 }
 
-fn control_round(page: &Page, control: fn(&Classroom) -> bool) -> Response {
-    match page.entrance.as_ref().is_some_and(|entrance| control(&entrance.classroom)) {
+fn control_lesson(page: &Page, control: fn(&Slides) -> bool) -> Response {
+    match page.slides.as_ref().is_some_and(control) {
         true => StatusCode::NO_CONTENT.into_response(),
-        false => (StatusCode::CONFLICT, "there is no such round at the moment").into_response(),
+        false => (StatusCode::CONFLICT, "the lesson is not at that step").into_response(),
     }
 }
 

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use itertools::Itertools as _;
 use serde_json::Value;
 
-use crate::browser::OpenPage;
+use crate::browser::{self, OpenPage};
 use crate::live::{Run, SIZE, keep};
+use crate::slides::{check_slide, go_on, is_slide, shows, step_through};
 use crate::support::orders::reconciled_orders;
 use crate::support::{chromium, read_json, ticketcd};
 
@@ -121,6 +122,16 @@ fn click(page: &mut OpenPage, id: &str) {
     page.evaluate(&format!("document.getElementById('{id}').click()"));
 }
 
+/// Checks the layout of a student's page, and keeps its picture.
+fn check_phone(phone: &mut OpenPage, picture: &str) {
+    for size in [browser::PHONE, PHONE] {
+        phone.resize(size);
+        let problems = phone.layout_problems();
+        assert!(problems.is_empty(), "{picture} at {size:?}: {problems:#?}");
+    }
+    keep(phone, picture);
+}
+
 #[test]
 fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_second() {
     let (chromium, directory) = (chromium(), tempfile::tempdir().unwrap());
@@ -130,26 +141,31 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     let mut phones = names.map(|name| {
         let mut phone = OpenPage::open(&chromium, &format!("http://{}{}", class.address, class.link), PHONE, false);
         phone.wait_for("document.getElementById('join')?.checkVisibility() === true");
-        keep(&mut phone, "phone-join.png");
+        check_phone(&mut phone, "phone-join.png");
         phone.evaluate(&format!("document.getElementById('name').value = {name:?}; document.querySelector('form button').click()"));
         phone.wait_for(&has_text("stage", name));
-        keep(&mut phone, "phone-waiting.png");
+        check_phone(&mut phone, "phone-waiting.png");
         phone
     });
+    projector.wait_for(&is_slide("question"));
+    check_slide(&mut projector);
+    go_on(&mut projector, "Next");
     projector.wait_for(&format!("{} && document.getElementById('qr').naturalWidth > 0", has_text("students", "2 phones")));
     assert_eq!(projector.evaluate("location.search"), "", "the class can read the address bar");
+    check_slide(&mut projector);
     keep(&mut projector, "class-joining.png");
 
-    click(&mut projector, "start");
+    go_on(&mut projector, "Start round 1");
     phones.iter_mut().for_each(|phone| click(phone, "seat-5"));
     phones[1].wait_for(&has_text("answer", "eat 5"));
-    keep(&mut phones[1], "phone-buying.png");
+    check_phone(&mut phones[1], "phone-buying.png");
     for (phone, other) in phones.iter_mut().zip(names.iter().rev()) {
         phone.wait_for(&has_text("answer", &format!("Seat 5 is yours, but it was also sold to {other}")));
     }
-    keep(&mut phones[0], "phone-sold-twice.png");
+    check_phone(&mut phones[0], "phone-sold-twice.png");
     projector.wait_for(&format!("{} && {}", has_text("hall", names[0]), has_text("hall", names[1])));
-    assert_eq!(projector.evaluate("document.querySelector('#hall .twice').innerText.includes('sold 2×')"), true);
+    assert_eq!(projector.evaluate("document.querySelector('#hall .twice').innerText.includes('sold twice')"), true);
+    check_slide(&mut projector);
     keep(&mut projector, "class-sold-twice.png");
     // A phone that has slept loads the page again. The other one has lost its storage, as in an app's built-in browser.
     for (phone, change) in phones.iter_mut().zip(["history.replaceState(null, '', location.pathname)", "localStorage.clear()"]) {
@@ -160,22 +176,18 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     phones.iter_mut().chain([&mut projector]).for_each(|page| drop(page.evaluate(LOSE_A_RESPONSE)));
     projector.wait_for("window.hasLost === true");
 
-    click(&mut projector, "end");
-    projector.wait_for(&format!("{} && {}", has_text("banner", "1 seat was sold twice"), has_text("start", "Start round 2")));
-    assert_eq!(projector.evaluate(&format!("{} && {}", has_text("banner", "both of you"), has_text("hall", "sold 2×"))), true);
+    go_on(&mut projector, "End the round");
+    projector.wait_for(&format!("{} && {}", has_text("title", "1 seat was sold twice"), has_text("hall", "sold twice")));
     keep(&mut projector, "class-verdict.png");
-    let press = |key: &str| format!("dispatchEvent(new KeyboardEvent('keydown', {{ key: '{key}' }}))");
-    projector.evaluate(&press("ArrowRight"));
+    go_on(&mut projector, "step by step");
     assert_eq!(projector.evaluate(&format!("{} && !({})", has_text("race", "is free"), has_text("race", "buys seat 5"))), true);
-    projector.evaluate(&[0; 3].map(|_| press("ArrowRight")).join(";"));
-    assert_eq!(projector.evaluate(&has_text("race", "believes that seat 5 is theirs")), true);
-    assert_eq!(projector.evaluate(&has_text("race", names[0])), true);
-    keep(&mut projector, "class-race.png");
-    assert_eq!(projector.evaluate("document.getElementById('start').checkVisibility()"), true);
-    projector.evaluate(&press("ArrowRight"));
-    assert_eq!(projector.evaluate("document.getElementById('hall').checkVisibility()"), true);
+    click(&mut projector, "back");
+    let slides = step_through(&mut projector, "round");
+    for part in ["How seat 5 was sold twice", "believes that seat 5 is theirs", names[0], "both of you"] {
+        assert!(slides.contains(part), "no {part:?} in {slides}");
+    }
 
-    click(&mut projector, "start");
+    go_on(&mut projector, "Start round 2");
     for phone in &mut phones {
         phone.wait_for(&format!("window.hasLost && {}", has_text("stage", "Round 2: tap")));
     }
@@ -186,16 +198,21 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
         phone.evaluate(&has_text("mine", "Your seat: 5")) == true
     });
     assert_ne!(won[0], won[1]);
-    keep(&mut phones[usize::from(won[1])], "phone-won.png");
-    keep(&mut phones[usize::from(won[0])], "phone-lost.png");
+    check_phone(&mut phones[usize::from(won[1])], "phone-won.png");
+    check_phone(&mut phones[usize::from(won[0])], "phone-lost.png");
     projector.wait_for(&has_text("hall", "5 · 1 refused"));
+    check_slide(&mut projector);
     keep(&mut projector, "class-second-round.png");
-    click(&mut projector, "end");
-    projector.wait_for(&format!("{} && {}", has_text("banner", "No ticket was oversold"), has_text("activity", "1 order was refused")));
-    let page = projector.evaluate("document.body.innerText").as_str().unwrap().to_owned();
-    assert!(page.contains("for only one buyer") && !page.contains("both of you") && !page.contains("never at stake"), "{page}");
-    keep(&mut projector, "class-answer.png");
+    go_on(&mut projector, "End the round");
+    projector.wait_for(&format!("{} && {}", has_text("title", "No ticket was oversold"), has_text("details", "1 order was refused")));
+    let slides = step_through(&mut projector, "end");
+    assert!(slides.contains("for only one buyer") && !slides.contains("both of you") && !slides.contains("never at stake"), "{slides}");
     class.run.end(0);
+    for page in phones.iter_mut().chain([&mut projector]) {
+        page.wait_for(&shows("The lesson is over."));
+    }
+    assert_eq!(projector.evaluate("document.getElementById('qr').checkVisibility()"), false);
+    check_phone(&mut phones[0], "phone-end.png");
 
     // The export keeps a spreadsheet from reading a name as a formula.
     let exported = [names[0].to_owned(), format!("'{}", names[1])];
@@ -284,7 +301,9 @@ fn the_students_link_opens_none_of_the_teachers_routes_and_refuses_what_is_beyon
     let class = Class::begin(directory.path());
     let phone = class.join("A").1;
     let gets = ["/picture", "/metrics", "/report.html", "/qr.svg"].map(|path| ("GET", path));
-    for (method, path) in gets.into_iter().chain(["/faults", "/heal", "/round/start", "/round/end"].map(|path| ("POST", path))) {
+    for (method, path) in
+        gets.into_iter().chain(["/faults", "/heal", "/round/start", "/round/end", "/lesson/end"].map(|path| ("POST", path)))
+    {
         for query in [String::new(), format!("?token={phone}&phone={phone}"), format!("?token={}", &class.link[1..])] {
             assert_eq!(class.request(method, &format!("{path}{query}"), "").0, 403, "{path}{query}");
         }
@@ -296,6 +315,7 @@ fn the_students_link_opens_none_of_the_teachers_routes_and_refuses_what_is_beyon
     }
     assert_eq!(["a", "\u{1b}[2J", &"x".repeat(17), &"x".repeat(300)].map(|name| class.join(name).0), [409, 400, 400, 413]);
     assert_eq!([class.buy(&phone, 1), class.buy("guessed", 1)], [409, 401]);
+    assert_eq!(class.teacher("/lesson/end", "").0, 409, "the rounds are still to come");
     class.run.interrupt();
     class.run.end(130);
 }
@@ -308,24 +328,4 @@ fn the_lesson_works_in_an_empty_room_without_a_page() {
     for part in ["Round 1", "VIOLATION", "Robot", "should have been refused", "Round 2", "PASS", "Answer 3"] {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in its place: {output}")).1;
     }
-}
-
-#[test]
-fn a_longer_lesson_still_oversells_and_the_race_needs_no_id_or_revision() {
-    let (chromium, directory) = (chromium(), tempfile::tempdir().unwrap());
-    let run = Run::start(&["lesson", "oversell", "--no-wait", "--duration", "5m"], &directory.path().join("run"), None);
-    let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
-    page.wait_for("document.querySelector('#banner.found')?.checkVisibility() === true");
-    let banner = page.evaluate("document.querySelector('#banner span').textContent");
-    assert!(!banner.as_str().unwrap().contains(|letter: char| letter.is_ascii_digit() || letter == ':'), "{banner}");
-    page.wait_for("/more than|oversold/i.test(document.getElementById('chart').textContent)");
-    keep(&mut page, "lesson-oversell.png");
-    run.interrupt();
-    page.wait_for(&has_text("banner", "more than exist"));
-    keep(&mut page, "lesson-oversell-answered.png");
-    page.evaluate("for (const _ of race.steps) dispatchEvent(new KeyboardEvent('keydown', { key: 'ArrowRight' }))");
-    let text = page.evaluate("document.getElementById('race').innerText").as_str().unwrap().to_owned();
-    assert!(text.contains("believes that the stock is") && text.contains("should") && !text.contains("revision"), "{text}");
-    keep(&mut page, "lesson-oversell-race.png");
-    run.end(0);
 }

@@ -67,7 +67,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("ticketcd canary --etcd 3.6.4", "it takes minutes and another release; tests/cluster/canary.rs looks for one defect"),
     ("ticketcd lesson seats --live=0.0.0.0:8099", "it waits for a teacher; tests/cluster/classroom.rs teaches it"),
     ("ticketcd lesson oversell", "tests/cluster/lesson.rs runs it"),
-    ("ticketcd lesson oversell --live", "it needs the same port as the next line with a page"),
+    ("ticketcd lesson oversell --live", "it waits for a teacher; tests/cluster/slides.rs teaches it"),
     ("ticketcd cluster up --listen 192.168.1.20", "it is an address of the reader's machine"),
     ("ticketcd rehearse --from 3.5 --to 3.7 --back", "it takes minutes and three releases; tests/cluster/rehearse.rs makes shorter ones"),
     ("make demo", "it builds the program; tests/cluster/smoke/end_to_end.rs runs the scenarios of the demo"),

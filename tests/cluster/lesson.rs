@@ -73,6 +73,9 @@ fn a_lesson_asks_runs_and_explains() {
     let order =
         ["60 buyers want the same tickets", "  2  more than exist", "VIOLATION", "should be", "(r reads the stock", "Answer 2", &out];
     assert!(order.map(place).is_sorted(), "{output}");
+    for jargon in ["Throughput", "Disturbed", "Checks", "conservation", "pink"] {
+        assert!(!output.stdout.contains(jargon), "{jargon} is in {output}");
+    }
     // Both buyers of the violation are drawn.
     assert!(output.stdout.lines().filter(|line| line.trim_start().starts_with("buyer ") && line.contains('W')).count() >= 2, "{output}");
     follow_advice(out.as_ref(), "naive", "optimistic");

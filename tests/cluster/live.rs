@@ -53,7 +53,7 @@ impl Run {
     }
 
     /// Asks the page's server; returns status and content.
-    fn request(&self, head: &str, host: Option<&str>) -> (u16, String) {
+    pub fn request(&self, head: &str, host: Option<&str>) -> (u16, String) {
         let address = self.url.trim_start_matches("http://").split('/').next().unwrap();
         let mut stream = TcpStream::connect(address).unwrap();
         let host = host.unwrap_or(address);
@@ -216,23 +216,5 @@ fn an_address_is_a_port_with_or_without_a_host() {
         ("65536".to_owned(), 64, "up to 65535"),
     ] {
         ticketcd(&["run", "quickstart", &format!("--live={address}")]).env("COLUMNS", "200").run().expect_code(code).expect_stderr(part);
-    }
-}
-
-#[test]
-#[ignore = "extended"]
-fn the_projector_shows_the_double_charges_and_the_reason_for_a_majority() {
-    let chromium = chromium();
-    for (lesson, id, point) in [("retry", "twice", "Charged repeatedly"), ("quorum", "majority", "sell the same ticket")] {
-        let directory = tempfile::tempdir().unwrap();
-        let run = Run::start(&["lesson", lesson, "--no-wait"], &directory.path().join("run"), None);
-        let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
-        let element = format!("document.getElementById('{id}')");
-        page.wait_for(&format!("{element}?.checkVisibility() === true && {element}.textContent.includes('{point}')"));
-        assert_eq!(page.evaluate(&format!("{element}.getBoundingClientRect().bottom <= innerHeight")), true, "{lesson}");
-        keep(&mut page, &format!("lesson-{lesson}.png"));
-        page.wait_for("document.body.classList.contains('answered')");
-        keep(&mut page, &format!("lesson-{lesson}-answered.png"));
-        run.end(0);
     }
 }

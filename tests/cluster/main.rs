@@ -81,6 +81,7 @@ mod seeded_bugs;
 mod shared_cluster;
 mod shop_cli;
 mod shrink;
+mod slides;
 mod smoke;
 mod snapshot;
 mod strategies_command;

@@ -1,5 +1,6 @@
 //! `ticketcd lesson`: a question, a run that answers it, and an explanation.
 
+mod projector;
 mod rounds;
 
 use std::io::IsTerminal;
@@ -14,17 +15,20 @@ use ticketcd_history::names::CheckName;
 use ticketcd_report::coverage_points::CoveragePoint;
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
-use ticketcd_report::{PAGE, drawing, summary, with_escaped_text};
+use ticketcd_report::{PAGE, RunResult, RunVerdict, drawing, summary, with_escaped_text};
 
+use self::projector::Projector;
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::scenario::list;
 use super::{Exit, Failure, offered, print};
 use crate::classroom::Classroom;
-use crate::live::Page;
+use crate::live::{Page, Slides};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Override, Scenario};
 use crate::tasks::blocking;
 
+const NOT_STARTED: &str = "The lesson was stopped before its sale began.";
+const NOT_SHOWN: &str = "This run did not show what the lesson is about. The terminal has the details.";
 const CUT_SHORT: &str = "The lesson was stopped early, so its run may not show what the answer describes.";
 
 /// Asks a question, waits for a guess, runs a scenario that shows the answer, and explains what happened from the record of that run. A class
@@ -34,10 +38,11 @@ pub(super) struct Args {
     /// Name of a lesson, or path of a scenario file with a [lesson] table
     #[arg(value_parser = offered::lesson(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     lesson: Option<String>,
-    /// Show the question, but do not wait for a guess or for a round to be started
+    /// Show the question, but do not wait for a guess or for a click on the live page
     #[arg(long)]
     no_wait: bool,
-    /// Keep the sale running for this long, such as 5m, so that a class can try the buttons of --live. Ctrl-C ends it and shows the answer
+    /// Keep the sale running for this long, such as 5m. The live page then has buttons that inject faults, and one that ends the sale.
+    /// Ctrl-C also ends the sale and shows the answer
     #[arg(long, value_name = "TIME")]
     duration: Option<Span>,
     /// Seed for the random choices of the run
@@ -63,12 +68,21 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let Some(lesson) = scenario.lesson.clone() else {
         return Err(Failure::Usage(format!("{name} has no [lesson] table: `ticketcd run` runs it")));
     };
-    if lesson.rounds.is_empty() {
-        return args.live.show(async |page| teach(&scenario, &lesson, &args, page).await).await;
-    }
-    let classroom = Classroom::new(scenario.dataset.stock_range().max);
     let rounds = rounds::load_all(name, &lesson, &args)?;
-    args.live.show_to(Some(classroom.clone()), async |page| rounds::teach(&rounds, &lesson, &args, &classroom, page).await).await
+    let classroom = if rounds.is_empty() { None } else { Some(Classroom::new(scenario.dataset.stock_range().max)) };
+    let slides = Slides::new(&lesson, classroom.clone(), args.duration.is_some());
+    let work = async |page: Option<Page>| {
+        let projector = page.map(|page| Projector { page, slides: slides.clone(), waits_for_teacher: !args.no_wait });
+        let taught = match &classroom {
+            Some(classroom) => rounds::teach(&rounds, &lesson, &args, classroom, projector.as_ref()).await,
+            None => teach(&scenario, &lesson, &args, projector.as_ref()).await,
+        };
+        if let Some(projector) = &projector {
+            projector.end(taught.as_ref().ok().map(|(exit, _)| *exit)).await?;
+        }
+        taught
+    };
+    args.live.show_to(Some(slides.clone()), work).await
 }
 
 fn load(name: &str, args: &Args, changes: Vec<Override>) -> Result<Scenario, Failure> {
@@ -100,44 +114,84 @@ fn expectation(scenario: &Scenario) -> Expectation {
 }
 
 /// Asks, runs and explains. Returns the directory of the run, too.
-async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<Page>) -> Result<(Exit, PathBuf), Failure> {
+async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, projector: Option<&Projector>) -> Result<(Exit, PathBuf), Failure> {
     let expected = expectation(scenario);
     let screen = Screen::of_stdout();
-    if let Some(page) = &page {
+    let page = projector.map(|projector| &projector.page);
+    if let Some(page) = page {
         page.introduce(scenario);
     }
     print(&format!("{}\n", question(lesson, screen)))?;
-    let guess = if args.no_wait { None } else { guess(lesson).await? };
+    let guess = if args.no_wait || page.is_some() { None } else { guess(lesson).await? };
+    let remark = |sentence| {
+        if let Some(projector) = projector {
+            projector.slides.remark(sentence);
+        }
+    };
+    if let Some(projector) = projector
+        && !projector.started(std::io::stdin().is_terminal()).await?
+    {
+        remark(NOT_STARTED);
+        warn(NOT_STARTED, screen)?;
+        return Ok((Exit::INTERRUPTED, PathBuf::new()));
+    }
 
     // Where any violation will do, the first one ends the run: nobody waits for a cluster that will never agree again.
     let fail_fast = expected == Expectation::Violation(None);
-    let options = RunOptions { fail_fast, page: page.clone(), ..RunOptions::new(scenario.clone(), args.seed, args.out.clone()) };
-    let finished = run::run(options).await?;
-    let result = with_escaped_text(&finished.result);
+    let options = RunOptions { fail_fast, ..RunOptions::new(scenario.clone(), args.seed, args.out.clone()) };
+    let finished = match projector {
+        Some(projector) => projector.run(options).await?,
+        None => run::run(options).await?,
+    };
+    let result = for_class(&finished.result, scenario);
+    if let Some(page) = page {
+        page.explain_run(&result);
+    }
     let check = match &expected {
         Expectation::Violation(check) => check.as_deref(),
         _ => None,
     };
     print(&format!("\n{}", summary::story(&result, screen)))?;
     let difference = unmet(&expected, result.verdict, &result.checks);
-    print(&drawing::draw(&finished.directory, &result, check, screen))?;
+    // A sale in which nothing happened would be drawn as its throughput, which is not what a lesson is about.
+    if result.verdict != RunVerdict::Pass || !result.faults.is_empty() || !result.walkthroughs.is_empty() {
+        print(&drawing::draw(&finished.directory, &result, check, screen))?;
+    }
     let last_line = summary::last_line(&result, &finished.directory, screen);
-    // With --duration, Ctrl-C is the usual way to end a lesson.
+    // With --duration, the teacher usually ends the sale before its time is up.
     let was_cut_short = result.interrupted && (args.duration.is_none() || difference.is_some());
     if !was_cut_short {
         super::ending::record_expectation(&expected, &result, &finished.directory);
     }
     if let Some(difference) = difference.as_ref().filter(|_| !result.interrupted) {
+        remark(NOT_SHOWN);
         warn(&format!("This run did not show the answer ({difference}). Try again with --seed {}", args.seed + 1), screen)?;
         print(&format!("{last_line}\n"))?;
         return Ok((Exit::UNEXPECTED, finished.directory));
     }
     if was_cut_short {
+        remark(CUT_SHORT);
         warn(CUT_SHORT, screen)?;
     }
-    explain(lesson, guess, page.as_ref(), &finished.directory)?;
+    explain(lesson, guess, page, &finished.directory)?;
     let exit = print(&format!("{last_line}\n"))?;
     Ok((if was_cut_short { Exit::INTERRUPTED } else { exit }, finished.directory))
+}
+
+/// The result with its text escaped, and without the made-up names of events and ticket types, which a class has never heard of.
+fn for_class(result: &RunResult, scenario: &Scenario) -> RunResult {
+    const SCOPE: &str = " The table shows ";
+    let mut result = with_escaped_text(result);
+    let groups = result.checks.iter_mut().flat_map(|finding| &mut finding.anomalies);
+    for table in groups.filter_map(|group| group.first.table.as_mut()) {
+        let Some(start) = table.caption.find(SCOPE) else { continue };
+        table.caption.truncate(start);
+        // The table's stock would otherwise seem to contradict that of the whole shop.
+        if scenario.dataset.all_types() > 1 {
+            table.caption.push_str(" The table shows one ticket type.");
+        }
+    }
+    result
 }
 
 fn warn(sentence: &str, screen: Screen) -> Result<Exit, Failure> {

@@ -1,21 +1,20 @@
 //! A lesson in which the class buys the seats. Each round is an ordinary run, whose orders come from the classroom.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use ticketcd_base::printable;
 use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::terminal::{Screen, TITLE, note};
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
-use ticketcd_report::{RunVerdict, headline, summary, with_escaped_text};
-use tokio_util::sync::CancellationToken;
+use ticketcd_report::{RunResult, RunVerdict, headline, summary};
 
-use super::{Args, CUT_SHORT, answer, expectation, explain, guess, load, question, warn};
+use super::projector::{Projector, unless_interrupted};
+use super::{Args, CUT_SHORT, NOT_SHOWN, answer, expectation, explain, for_class, guess, load, question, warn};
 use crate::classroom::{BUYERS_MAX, Classroom};
 use crate::cli::output::create_directory;
-use crate::cli::{Exit, Failure, cannot, ending, print};
-use crate::live::Page;
-use crate::run::{self, Finished, RunOptions, interrupt};
+use crate::cli::{Exit, Failure, ending, print};
+use crate::run::{self, RunOptions};
 use crate::scenario::{Override, Scenario};
 
 /// How often a class may try a round. In a small one, nobody may have tapped the same seat.
@@ -35,14 +34,15 @@ pub(super) async fn teach(
     lesson: &Lesson,
     args: &Args,
     classroom: &Classroom,
-    page: Option<Page>,
+    projector: Option<&Projector>,
 ) -> Result<(Exit, PathBuf), Failure> {
     let screen = Screen::of_stdout();
+    let page = projector.map(|projector| &projector.page);
     let directory = create_directory(args.out.as_deref(), &scenarios[0].name)?;
     page.iter().for_each(|page| page.introduce(&scenarios[0]));
     print(&format!("{}\n", question(lesson, screen)))?;
     // With a page, the class votes while it joins, and the teacher goes on from there.
-    let waits_for_teacher = page.is_some() && !args.no_wait;
+    let waits_for_teacher = projector.is_some_and(|projector| projector.waits_for_teacher);
     let guess = if page.is_some() || args.no_wait { None } else { guess(lesson).await? };
     let (mut exit, mut last, mut is_answer_in_doubt) = (Exit::PASS, PathBuf::new(), false);
     let mut is_answer_on_page = false;
@@ -63,8 +63,10 @@ pub(super) async fn teach(
             page.iter().for_each(|page| page.introduce(scenario));
             let name = if attempt == 1 { format!("round-{number}") } else { format!("round-{number}-try-{attempt}") };
             let options = RunOptions::new(scenario.clone(), args.seed, Some(directory.join(name)));
-            let finished = run::run(RunOptions { page: page.clone(), classroom: Some(classroom.clone()), ..options }).await?;
-            tell(&finished, screen)?;
+            let finished = run::run(RunOptions { page: page.cloned(), classroom: Some(classroom.clone()), ..options }).await?;
+            let shown = for_class(&finished.result, scenario);
+            page.iter().for_each(|page| page.explain_run(&shown));
+            tell(&shown, &finished.directory, screen)?;
             last = finished.directory;
             if finished.result.interrupted {
                 exit = Exit::INTERRUPTED;
@@ -73,7 +75,7 @@ pub(super) async fn teach(
             let (expected, result) = (expectation(scenario), &finished.result);
             ending::record_expectation(&expected, result, &last);
             let Some(difference) = unmet(&expected, result.verdict, &result.checks) else {
-                // The projector gives the answer while the hall shows it. The later rounds then show the remedy.
+                // The projector gives the answer after the round that shows it. The later rounds then show the remedy.
                 if waits_for_teacher && result.verdict == RunVerdict::Violation && !is_answer_on_page {
                     page.iter().for_each(|page| page.answer(answer(lesson), &headline(result)));
                     is_answer_on_page = true;
@@ -87,7 +89,12 @@ pub(super) async fn teach(
                 _ if result.load.orders() == 0 => Some("Nobody tapped a seat in this round."),
                 _ => has_no_collision.then_some("The shop was lucky: nobody got the same seat. Go for the front row!"),
             };
-            remark(&advice.map_or_else(|| format!("This round did not end as the lesson expects ({difference})."), str::to_owned))?;
+            if let Some(advice) = advice {
+                remark(advice)?;
+            } else {
+                classroom.remark(NOT_SHOWN);
+                warn(&format!("This round did not end as the lesson expects ({difference})."), screen)?;
+            }
             is_answer_in_doubt |= advice.is_none();
             if advice.is_none() || !waits_for_teacher || attempt == TRIES_MAX {
                 exit = Exit::UNEXPECTED;
@@ -100,9 +107,8 @@ pub(super) async fn teach(
     }
     if !is_answer_in_doubt {
         classroom.explain(&printable::text(&lesson.explanation.replace('`', "")));
-        explain(lesson, guess, page.as_ref().filter(|_| !is_answer_on_page), &last)?;
+        explain(lesson, guess, page.filter(|_| !is_answer_on_page), &last)?;
     }
-    classroom.finish();
     Ok((exit, last))
 }
 
@@ -111,16 +117,11 @@ async fn start(classroom: &Classroom, waits_for_teacher: bool) -> Result<bool, F
     if !waits_for_teacher {
         return Ok(classroom.start());
     }
-    let interrupted = CancellationToken::new();
-    let watching = interrupt::watch(interrupted.clone(), "showing the answer").map_err(cannot(Failure::Internal, "watch for Ctrl-C"))?;
     note("Start the round on the live page.");
-    let started = interrupted.run_until_cancelled(classroom.started()).await;
-    watching.abort();
-    Ok(started.is_some())
+    unless_interrupted(classroom.started(), "showing the answer").await
 }
 
 /// Prints the verdict of a round.
-fn tell(Finished { result, directory }: &Finished, screen: Screen) -> Result<Exit, Failure> {
-    let result = with_escaped_text(result);
-    print(&format!("\n{}\n{}\n", summary::story(&result, screen), summary::last_line(&result, directory, screen)))
+fn tell(result: &RunResult, directory: &Path, screen: Screen) -> Result<Exit, Failure> {
+    print(&format!("\n{}\n{}\n", summary::story(result, screen), summary::last_line(result, directory, screen)))
 }

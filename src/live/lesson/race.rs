@@ -1,15 +1,19 @@
-//! A violation in words that a class can follow: without ids, revisions or the names of checks.
+//! A violation or a purchase, step by step, in words that a class can follow: without ids, revisions or the names of checks.
 
 use serde::Serialize;
 use ticketcd_history::names::CheckName;
 use ticketcd_judge::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
+use ticketcd_judge::core::verdict::SequenceStep;
+use ticketcd_judge::etcd::protocol::walkthrough::Subject;
 use ticketcd_report::conclusion::conclusion;
 use ticketcd_report::numbers::count;
 use ticketcd_report::{RunResult, RunVerdict};
 
-/// The steps that led to a violation, which the teacher reveals one by one.
+use crate::classroom::Classroom;
+
+/// The steps of a violation or of a purchase, which the teacher reveals one by one.
 #[derive(Debug, Serialize)]
-pub(super) struct Race {
+pub(in crate::live) struct Race {
     caption: String,
     /// The heading of etcd's column, such as `stock in etcd`. Empty if there is no such column.
     subject: String,
@@ -29,22 +33,45 @@ struct Step {
 }
 
 impl Race {
-    /// The result has the buyers' names in place of their numbers if it `is_of_class`.
-    pub(super) fn of(result: &RunResult, is_of_class: bool) -> Option<Self> {
-        let conclusion = Some(conclusion(result)).filter(|_| result.verdict == RunVerdict::Violation)?;
-        let cause = conclusion.causes.first()?;
-        let step = |actor: &str, action: &str| Step { actor: actor.to_owned(), action: action.to_owned(), ..Step::default() };
-        let faults = result.faults.iter().filter(|fault| fault.start_seconds.is_some());
-        let mut before = faults.filter(|fault| cause.example.at_seconds.is_none() || fault.start_seconds <= cause.example.at_seconds);
-        let fault = before.next_back().map(|fault| step("the test", &fault.what_happened));
-        let Some(table) = cause.example.table.as_ref().filter(|table| !table.state_heading.is_absent()) else {
-            let steps = fault.into_iter().chain([step("etcd", plain_sentence(&cause.finding.name))]).collect();
-            return Some(Self { caption: "What went wrong".to_owned(), subject: String::new(), steps });
-        };
-        let mut race = Self::of_table(table, is_of_class);
-        // A race between buyers explains itself. Other tables show only an effect.
-        race.steps.splice(0..0, fault.filter(|_| table.actor_heading != ActorHeading::Buyer));
+    /// With a classroom, the result has the buyers' names in place of their numbers.
+    pub(in crate::live) fn of(result: &RunResult, classroom: Option<&Classroom>) -> Option<Self> {
+        if result.verdict != RunVerdict::Violation {
+            let purchase = result.walkthroughs.iter().find(|walkthrough| walkthrough.subject == Subject::Purchase)?;
+            return Self::of_purchase(&purchase.steps);
+        }
+        let conclusion = conclusion(result);
+        let table = conclusion.causes.first()?.example.table.as_ref().filter(|table| !table.state_heading.is_absent())?;
+        let mut race = Self::of_table(table, classroom.is_some());
+        if let (Some(classroom), StateHeading::OwnerOfSeat(seat)) = (classroom, &table.state_heading) {
+            race.caption = seat_caption(*seat, classroom.buyers_of(*seat));
+        }
         Some(race)
+    }
+
+    /// Who has the purchase on disk when. The Raft messages in between are left to the terminal and the report.
+    fn of_purchase(sequence: &[SequenceStep]) -> Option<Self> {
+        let request = sequence.iter().find(|step| step.label == "request")?;
+        let leader = sequence.iter().find(|step| step.label.starts_with("MsgApp ")).map(|step| &step.from);
+        let mut synced = Vec::new();
+        let mut steps = Vec::new();
+        for step in sequence {
+            let mut actor = if leader == Some(&step.from) { format!("{} (leader)", step.from) } else { step.from.clone() };
+            let action = if step.label == "request" {
+                "buyer".clone_into(&mut actor);
+                format!("sends it to {}", step.to)
+            } else if step.to == request.from {
+                "confirms it to the buyer".to_owned()
+            } else if step.label.starts_with("fsync of entr") && !synced.contains(&step.from) {
+                synced.push(step.from.clone());
+                synced.sort();
+                "writes it to disk".to_owned()
+            } else {
+                continue;
+            };
+            let held = if synced.is_empty() { "no member".to_owned() } else { synced.join(", ") };
+            steps.push(Step { actor, action, held: Some(held), ..Step::default() });
+        }
+        Some(Self { caption: "What happens to one purchase".to_owned(), subject: "on disk at".to_owned(), steps })
     }
 
     fn of_table(table: &AnomalyTable, is_of_class: bool) -> Self {
@@ -62,16 +89,20 @@ impl Race {
                 remark: row.remark.clone(),
             }
         };
-        let caption = match table.state_heading {
-            // The table's own caption also says which event this is about, which would confuse a class that has only one hall.
-            StateHeading::OwnerOfSeat(seat) if is_of_class => format!("How seat {seat} was sold twice"),
-            _ => table.caption.clone(),
-        };
         let subject = match &table.state_heading {
             heading @ (StateHeading::OwnerOfSeat(_) | StateHeading::EventCounter) => format!("{heading} in etcd"),
             heading => heading.to_string(),
         };
-        Self { caption, subject, steps: table.rows.iter().map(step).collect() }
+        Self { caption: table.caption.clone(), subject, steps: table.rows.iter().map(step).collect() }
+    }
+}
+
+/// The steps show two buyers, however many got the seat.
+fn seat_caption(seat: u32, buyers: usize) -> String {
+    if buyers > 2 {
+        format!("Seat {seat} was sold {buyers} times. This is how two of its buyers got it.")
+    } else {
+        format!("How seat {seat} was sold twice")
     }
 }
 
@@ -86,7 +117,7 @@ fn belief(heading: &StateHeading, AnomalyRow { actor, state, .. }: &AnomalyRow) 
 }
 
 /// What it means that the check with this name has failed.
-pub(super) fn plain_sentence(check: &str) -> &'static str {
+pub(in crate::live) fn plain_sentence(check: &str) -> &'static str {
     match CheckName::from(check) {
         CheckName::Oversell => "The shop has sold a ticket that was already sold.",
         CheckName::Conservation => "The stock no longer matches the tickets that were sold.",
@@ -114,6 +145,28 @@ mod tests {
     fn a_check_without_a_sentence_of_its_own_gets_a_general_one() {
         assert_eq!(plain_sentence("real_time"), "A client got an outdated response.");
         assert_eq!(plain_sentence("of_a_later_version"), "A guarantee has been broken.");
+    }
+
+    #[test]
+    fn the_caption_counts_every_buyer_of_the_seat() {
+        assert_eq!(seat_caption(3, 2), "How seat 3 was sold twice");
+        assert!(seat_caption(3, 3).starts_with("Seat 3 was sold 3 times."));
+    }
+
+    #[test]
+    fn a_purchase_shows_who_had_it_on_disk_when_it_was_confirmed() {
+        let sequence = [
+            ["client", "m1", "request"],
+            ["m1", "m1", "fsync of entry 16"],
+            ["m1", "m2", "MsgApp term 2, entry 16, commit 15"],
+            ["m2", "m2", "fsync of entries 15–16"],
+            ["m1", "client", "response: OK"],
+            ["m3", "m3", "fsync of entry 16"],
+        ];
+        let step = |[from, to, label]: [&str; 3]| SequenceStep { at_seconds: 0.0, from: from.into(), to: to.into(), label: label.into() };
+        let steps = Race::of_purchase(&sequence.map(step)).unwrap().steps;
+        let shown: Vec<String> = steps.into_iter().map(|step| format!("{}: {}", step.actor, step.held.unwrap())).collect();
+        assert_eq!(shown, ["buyer: no member", "m1 (leader): m1", "m2: m1, m2", "m1 (leader): m1, m2", "m3: m1, m2, m3"]);
     }
 
     #[test]

@@ -1,0 +1,71 @@
+//! What the run of a lesson has shown, in a few sentences for the projector.
+
+use serde::Serialize;
+use ticketcd_history::names::FaultKind;
+use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_judge::etcd::protocol::walkthrough::Subject;
+use ticketcd_judge::shop::oversell;
+use ticketcd_report::conclusion::{Conclusion, conclusion};
+use ticketcd_report::numbers::{milliseconds, seconds};
+use ticketcd_report::summary::stale_reads;
+use ticketcd_report::{RunResult, RunVerdict};
+
+/// How the summary ends when it blames the purchase strategy.
+const ACQUITTAL: &str = "etcd kept its guarantees.";
+
+#[derive(Debug, Serialize)]
+pub(in crate::live) struct Outcome {
+    verdict: RunVerdict,
+    /// The first sentence is what the class should notice most.
+    text: String,
+    /// Whether the chart of the sale still holds. It doesn't if the members disagree about what was sold.
+    is_chart_valid: bool,
+}
+
+impl Outcome {
+    pub(in crate::live) fn of(result: &RunResult) -> Self {
+        let is_recounted = oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some();
+        let is_in_doubt = result.checks.iter().any(|finding| finding.is(&oversell::CHECK) && finding.verdict == Verdict::Unknown);
+        let text = observation(result).unwrap_or_else(|| verdict_in_words(result));
+        Self { verdict: result.verdict, text, is_chart_valid: !is_recounted && !is_in_doubt }
+    }
+}
+
+fn verdict_in_words(result: &RunResult) -> String {
+    let Conclusion { headline, blame, .. } = conclusion(result);
+    match blame {
+        // The summary names the strategy and its settings, which the class has never heard of.
+        Some(blame) if blame.starts_with("The purchase strategy") && blame.ends_with(ACQUITTAL) => {
+            format!("{headline} The bug is in the shop: {ACQUITTAL}")
+        }
+        // If etcd is at fault, the headline says so.
+        _ => headline.replace('`', ""),
+    }
+}
+
+/// Most lessons that pass are about something that the verdict doesn't mention.
+fn observation(result: &RunResult) -> Option<String> {
+    if result.verdict != RunVerdict::Pass {
+        return None;
+    }
+    if result.walkthroughs.iter().any(|walkthrough| walkthrough.subject == Subject::Purchase) {
+        return Some("The sale is over. One of its purchases was followed through the cluster.".to_owned());
+    }
+    if let Some(stale) = stale_reads(&result.checks) {
+        return Some(stale);
+    }
+    let pause = longest_pause(result)?;
+    match result.upgrade.iter().filter_map(|step| step.down_seconds).max_by(f64::total_cmp) {
+        Some(down) => Some(format!("{pause} A member was down for up to {}.", seconds(down))),
+        None => Some(pause),
+    }
+}
+
+/// How long the faults kept the shop from selling.
+fn longest_pause(result: &RunResult) -> Option<String> {
+    // A slow link stops nothing, so a pause during that fault is only the time that the buyers take to think.
+    let outages = result.faults.iter().filter(|fault| fault.kind != FaultKind::Latency);
+    let longest = outages.filter_map(|fault| fault.without_sales_seconds).max_by(f64::total_cmp)?;
+    let time = if longest < 1.0 { milliseconds(longest * 1e3) } else { seconds(longest) };
+    Some(format!("In this run, the longest time without a sale was {time}."))
+}
