@@ -68,10 +68,10 @@ impl Race {
             } else {
                 continue;
             };
-            let held = if synced.is_empty() { "no member".to_owned() } else { synced.join(", ") };
+            let held = if synced.is_empty() { "nobody".to_owned() } else { synced.join(", ") };
             steps.push(Step { actor, action, held: Some(held), ..Step::default() });
         }
-        Some(Self { caption: "What happens to one purchase".to_owned(), subject: "on disk at".to_owned(), steps })
+        Some(Self { caption: "What happens to one purchase".to_owned(), subject: "who has it on disk".to_owned(), steps })
     }
 
     fn of_table(table: &AnomalyTable, is_of_class: bool) -> Self {
@@ -166,7 +166,7 @@ mod tests {
         let step = |[from, to, label]: [&str; 3]| SequenceStep { at_seconds: 0.0, from: from.into(), to: to.into(), label: label.into() };
         let steps = Race::of_purchase(&sequence.map(step)).unwrap().steps;
         let shown: Vec<String> = steps.into_iter().map(|step| format!("{}: {}", step.actor, step.held.unwrap())).collect();
-        assert_eq!(shown, ["buyer: no member", "m1 (leader): m1", "m2: m1, m2", "m1 (leader): m1, m2", "m3: m1, m2, m3"]);
+        assert_eq!(shown, ["buyer: nobody", "m1 (leader): m1", "m2: m1, m2", "m1 (leader): m1, m2", "m3: m1, m2, m3"]);
     }
 
     #[test]

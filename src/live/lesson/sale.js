@@ -16,8 +16,8 @@ const HEADROOM = 1.18;
 const counted = (number, one, many) => `${number.toLocaleString("en")} ${number === 1 ? one : many}`;
 const listed = (names) => new Intl.ListFormat("en").format(names);
 const soldBy = ({ points }) => points.at(-1)?.[1] ?? 0;
-/** The chart shows the whole shop, unless its unsold tickets would hide that one type was oversold. */
-const showsOneType = ({ shop, worst }) => worst !== null && soldBy(shop) <= shop.stock;
+/** Whether the unsold tickets of the other types make up for an oversold one. */
+const isOversellHidden = ({ shop, worst }) => worst !== null && soldBy(shop) <= shop.stock;
 
 /** Which members are in trouble, such as "m1 is down and m2 is cut off". Empty if none is. */
 function troubleOf({ members, partitioned, fault_spans }) {
@@ -36,7 +36,7 @@ function newsOf(state) {
   const { alarm, charged_twice, curves, fault_spans, members, is_open } = state;
   if (!is_open) return { title: "The sale is over, and every order is being checked…" };
   if (charged_twice > 0) return { title: `${counted(charged_twice, "order has", "orders have")} been carried out more than once.`, tone: "violation" };
-  if (curves?.worst) return { title: `The shop has sold more tickets${showsOneType(curves) ? " of one type" : ""} than exist.`, tone: "violation" };
+  if (curves?.worst) return { title: `The shop has sold more tickets${isOversellHidden(curves) ? " of one type" : ""} than exist.`, tone: "violation" };
   if (alarm) return { title: alarm, tone: "violation" };
   const trouble = troubleOf(state);
   const { connected, needed } = majorityOf(state);
@@ -78,8 +78,9 @@ function legendOf(spans) {
   return kinds.map(inWords).join(", ");
 }
 
+/** The whole shop, unless its unsold tickets would hide in the end that one type was oversold. */
 function drawSale({ curves, fault_spans }, isRunning) {
-  const isOfOneType = showsOneType(curves);
+  const isOfOneType = !isRunning && isOversellHidden(curves);
   const curve = isOfOneType ? curves.worst : curves.shop;
   const { stock, points } = curve;
   const sold = soldBy(curve);
