@@ -88,7 +88,7 @@ pub struct HallSales {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     Free,
-    Sold(Nanos),
+    Sold,
     SoldTwice,
 }
 

@@ -70,7 +70,7 @@ fn races_lost_responses_and_resold_seats_pass_while_the_hall_is_open_and_after_i
         shop.end_without_seats(late, true);
         let findings = judge(&if is_closed { close(shop) } else { shop.finish() });
         assert!(findings.iter().all(|finding| finding.verdict == Verdict::Pass), "{findings:#?}");
-        assert!(matches!(first_hall(&findings).places[..], [Place::Sold(_), Place::Sold(_), Place::Free, Place::Sold(_)]));
+        assert!(matches!(first_hall(&findings).places[..], [Place::Sold, Place::Sold, Place::Free, Place::Sold]));
     }
 }
 
@@ -178,7 +178,7 @@ fn a_hall_of_a_million_is_a_sample_that_hides_no_double_sale() {
     let findings = judge(&close(shop));
     let HallSales { sold, seats_per_place, places, .. } = first_hall(&findings);
     assert_eq!((*sold, *seats_per_place, places.len()), (3, 200, 5_000));
-    assert!(matches!(places[..], [Place::Free, Place::Sold(_), Place::Free, .., Place::SoldTwice]));
+    assert!(matches!(places[..], [Place::Free, Place::Sold, Place::Free, .., Place::SoldTwice]));
 }
 
 #[test]

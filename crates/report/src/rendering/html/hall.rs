@@ -61,7 +61,7 @@ impl Look {
     fn of(place: Place) -> Self {
         match place {
             Place::Free => Self::Free,
-            Place::Sold(_) => Self::SoldOnce,
+            Place::Sold => Self::SoldOnce,
             Place::SoldTwice => Self::SoldTwice,
         }
     }
@@ -183,8 +183,8 @@ mod tests {
 
     #[test]
     fn each_seat_is_drawn_in_its_place_with_the_look_of_its_sale() {
-        let mut places = vec![Place::Sold(0), Place::Free, Place::SoldTwice];
-        places.extend([Place::Free; 28].into_iter().chain([Place::Sold(1)]));
+        let mut places = vec![Place::Sold, Place::Free, Place::SoldTwice];
+        places.extend([Place::Free; 28].into_iter().chain([Place::Sold]));
         let numbered = drawn("Rock", places.clone());
         for seat in [r#""once">1<"#, r#""free">2<"#, r#""twice">3 ×<"#] {
             assert!(numbered.contains(seat) && !numbered.contains("<svg"), "{seat} is not in {numbered}");
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_full_hall_is_one_small_picture() {
-        let page = drawn("Rock", (0..6_000).map(|seat| if seat % 3 == 0 { Place::Free } else { Place::Sold(seat) }).collect());
+        let page = drawn("Rock", (0..6_000).map(|seat| if seat % 3 == 0 { Place::Free } else { Place::Sold }).collect());
         assert!(page.len() < 60_000, "{} bytes", page.len());
         assert_eq!(page.matches("<svg").count(), 1);
     }

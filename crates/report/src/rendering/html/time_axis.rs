@@ -1,5 +1,7 @@
 //! The time that the charts of a run cover. They all share it, so that a moment has the same place in each of them.
 
+use ticketcd_history::sources::Author;
+
 use super::axis::Axis;
 use super::chart::Intervals;
 use crate::deciding::result::RunResult;
@@ -64,8 +66,9 @@ pub(super) fn last_incident(result: &RunResult) -> f64 {
     let load = TimeAxis::of_load(result);
     let omitted = &result.omitted;
     let is_incomplete = omitted.faults > 0 || omitted.leadership > 0 || omitted.member_outages > 0;
+    let has_foreign_code = result.sources().author != Author::Ticketcd;
     // These can show something at any time.
-    if is_incomplete || result.program.is_some() || result.drift.is_some() || super::members::has_trouble(result) {
+    if is_incomplete || has_foreign_code || result.drift.is_some() || super::members::has_trouble(result) {
         return load.end;
     }
     let injected = result.faults.iter().filter(|fault| fault.start_seconds.is_some());
@@ -75,7 +78,11 @@ pub(super) fn last_incident(result: &RunResult) -> f64 {
     let leader_changes = leader_changes.filter(|at| *at < result.load.seconds);
     let troubled = result.series.iter().filter(|second| second.failed.unwrap_or(0) + second.shed > 0);
     let failures = troubled.map(|second| (second.second + result.interval_seconds()) as f64);
-    let last = faults.chain(outages).chain(leader_changes).chain(failures).fold(0.0, f64::max);
+    let write_outage = result.availability.as_ref().and_then(|availability| availability.whole.write_outage);
+    let stall = write_outage.map(|outage| outage.start_seconds + outage.seconds);
+    let groups = result.checks.iter().flat_map(|finding| &finding.anomalies);
+    let anomalies = groups.filter_map(|group| group.first.at_seconds).map(|at| at - load.start);
+    let last = faults.chain(outages).chain(leader_changes).chain(failures).chain(stall).chain(anomalies).fold(0.0, f64::max);
     load.start + last.min(result.load.seconds)
 }
 
@@ -85,6 +92,7 @@ mod tests {
     use crate::measuring::series::SecondResult;
     use crate::measuring::statistics::LoadResult;
     use crate::measuring::windows::FaultResult;
+    use crate::testing::found_by_ledger;
 
     fn run_of_a_minute() -> RunResult {
         RunResult { load: LoadResult { began_seconds: 2.0, seconds: 60.0, ..LoadResult::default() }, ..RunResult::default() }
@@ -101,12 +109,15 @@ mod tests {
     }
 
     #[test]
-    fn late_faults_and_failures_stay_on_the_axis() {
+    fn late_faults_failures_and_violations_stay_on_the_axis() {
         let mut result = run_of_a_minute();
         result.faults.push(FaultResult { start_seconds: Some(20.0), end_seconds: Some(25.0), ..FaultResult::default() });
         assert_eq!(seconds(last_incident(&result)), "27.0 s");
         result.series.push(SecondResult { second: 40, failed: Some(1), ..SecondResult::default() });
         assert_eq!(seconds(last_incident(&result)), "43.0 s");
+        result.checks.push(found_by_ledger("lost_order", "An order was lost."));
+        result.checks[0].anomalies[0].first.at_seconds = Some(50.0);
+        assert_eq!(seconds(last_incident(&result)), "50.0 s");
         result.faults[0].end_seconds = None;
         assert_eq!(seconds(last_incident(&result)), "62.0 s");
     }

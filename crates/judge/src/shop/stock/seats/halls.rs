@@ -46,7 +46,7 @@ impl SeatOwners {
     /// Buyers pick their seats at random, so the first seat of each place is a fair sample of the hall. A place that is sold if any of its
     /// seats is would make an empty hall look full. A place is marked as sold twice if any of its seats was.
     fn places(&self, seats: u32, seats_per_place: u32) -> Vec<Place> {
-        let place = |seat| self.owners.get(&seat).and_then(|owners| owners.first()).map_or(Place::Free, |owner| Place::Sold(owner.at));
+        let place = |seat| if self.owners.get(&seat).is_some_and(|owners| !owners.is_empty()) { Place::Sold } else { Place::Free };
         let mut places = (1..=seats).step_by(seats_per_place as usize).map(place).collect_vec();
         for seat in &self.sold_twice {
             if let Some(place) = places.get_mut((seat.saturating_sub(1) / seats_per_place) as usize) {
