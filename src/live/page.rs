@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::lesson::{LessonStage, Outcome, Race, Slides, plain_sentence};
+use super::lesson::{Outcome, Race, Slides, plain_sentence};
 use super::metrics;
 use super::picture::{OnSale, Painter, Picture};
 use super::sale::SaleCurves;
@@ -235,10 +235,7 @@ impl Page {
     /// The picture as JSON, for a browser that has this name.
     pub(super) fn show(&self, viewer: Option<&str>) -> String {
         // This is read first, so that the page never hears of a later stage than that of the run which it is shown.
-        let lesson = self.slides.as_ref().map(|slides| {
-            slides.advance_to(LessonStage::Asked);
-            slides.view()
-        });
+        let lesson = self.slides.as_ref().map(Slides::view);
         let mut state = self.state.lock();
         state.viewers.retain(|_, asked| asked.elapsed() < GONE_AFTER);
         state.viewers.extend(viewer.map(|viewer| (viewer.to_owned(), Instant::now())));
@@ -262,6 +259,7 @@ impl Page {
             "outcome": state.outcome,
             "race": state.race,
             "classroom": classroom,
+            "has_load_begun": state.controls.is_some(),
             // Whether faults can be injected now.
             "is_open": state.controls.as_ref().is_some_and(|controls| !controls.asked.is_closed()),
             // Whether the report of the last run can be fetched.

@@ -59,7 +59,7 @@ struct FaultSpan {
     kind: String,
     members: Vec<String>,
     from: f64,
-    /// None until the cluster has recovered from it.
+    /// None until it has been undone.
     until: Option<f64>,
 }
 
@@ -241,13 +241,24 @@ impl Painter {
                     }
                 }
             }
-            FaultStage::Effect(_) | FaultStage::Assessed(_) => {}
+            FaultStage::Effect(_) => {}
+            // It has been undone, although the cluster may still have to recover from it.
+            FaultStage::Assessed(_) => {
+                if let Some(fault) = self.faults.get_mut(&number) {
+                    fault.actions.clear();
+                }
+                self.end_span(number, at);
+            }
             FaultStage::NotInjected(_) | FaultStage::Healed { .. } | FaultStage::NotRecovered { .. } => {
                 self.faults.remove(&number);
-                if let Some(span) = self.fault_spans.get_mut(&number) {
-                    span.until = Some(seconds(at));
-                }
+                self.end_span(number, at);
             }
+        }
+    }
+
+    fn end_span(&mut self, number: u32, at: Nanos) {
+        if let Some(span) = self.fault_spans.get_mut(&number) {
+            span.until.get_or_insert(seconds(at));
         }
     }
 

@@ -64,11 +64,10 @@ pub fn step_through(page: &mut OpenPage, last: &str) -> String {
 }
 
 fn open(arguments: &[&str], directory: &Path) -> (Run, OpenPage) {
-    let chromium = chromium();
+    // The browser comes first: without a terminal, the lesson would start by itself if it took long to open the page.
+    let mut page = OpenPage::open(&chromium(), "about:blank", PROJECTOR, false);
     let run = Run::start(&[&["lesson"], arguments].concat(), &directory.join("run"), None);
-    // Without a terminal, the lesson would start by itself if the browser took long to open its page.
-    run.request("GET /picture", None);
-    let mut page = OpenPage::open(&chromium, &run.url, PROJECTOR, false);
+    page.evaluate(&format!("location.href = {:?}", run.url));
     page.wait_for(&is_slide("question"));
     (run, page)
 }
@@ -184,6 +183,9 @@ fn the_projector_says_that_a_lesson_was_stopped() {
 #[ignore = "extended"]
 fn without_a_terminal_a_lesson_whose_page_nobody_opens_runs_to_its_end() {
     let directory = tempfile::tempdir().unwrap();
-    let log = Run::start(&["lesson", "guard"], &directory.path().join("run"), None).end(0);
-    assert!(log.contains("Nobody has opened the live page"), "{log}");
+    let run = Run::start(&["lesson", "guard"], &directory.path().join("run"), None);
+    // A script that reads the figures is not a teacher.
+    assert_eq!(run.request("GET /picture", None).0, 200);
+    let log = run.end(0);
+    assert!(log.contains("Nobody has the live page open"), "{log}");
 }

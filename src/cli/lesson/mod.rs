@@ -158,12 +158,14 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, projector: Opt
         print(&drawing::draw(&finished.directory, &result, check, screen))?;
     }
     let last_line = summary::last_line(&result, &finished.directory, screen);
+    // An early end can explain a missing violation, but not an unexpected one.
+    let is_excused = result.interrupted && result.verdict != RunVerdict::Violation;
     // With --duration, the teacher usually ends the sale before its time is up.
-    let was_cut_short = result.interrupted && (args.duration.is_none() || difference.is_some());
+    let was_cut_short = if difference.is_some() { is_excused } else { result.interrupted && args.duration.is_none() };
     if !was_cut_short {
         super::ending::record_expectation(&expected, &result, &finished.directory);
     }
-    if let Some(difference) = difference.as_ref().filter(|_| !result.interrupted) {
+    if let Some(difference) = difference.as_ref().filter(|_| !is_excused) {
         remark(NOT_SHOWN);
         warn(&format!("This run did not show the answer ({difference}). Try again with --seed {}", args.seed + 1), screen)?;
         print(&format!("{last_line}\n"))?;

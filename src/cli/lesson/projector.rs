@@ -9,7 +9,7 @@ use crate::cli::{Exit, Failure, cannot};
 use crate::live::{LessonStage, Page, Slides};
 use crate::run::{self, Finished, RunOptions, interrupt};
 
-/// Without a terminal, a lesson may be part of a script. It then starts by itself if nobody opens its page within this time.
+/// Without a terminal, a lesson may be part of a script. After this time, it starts by itself as soon as nobody has its page open.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The page asks for news several times within this time.
@@ -26,12 +26,14 @@ impl Projector {
     pub(super) async fn started(&self, has_terminal: bool) -> Result<bool, Failure> {
         if self.waits_for_teacher {
             note("Open the live page, and start the lesson there.");
+            let unattended = async {
+                tokio::time::sleep(OPENING_TIMEOUT).await;
+                self.page.deserted().await;
+            };
             let started = async {
-                let opened = self.slides.reached(LessonStage::Asked);
-                if has_terminal || tokio::time::timeout(OPENING_TIMEOUT, opened).await.is_ok() {
-                    self.slides.reached(LessonStage::Started).await;
-                } else {
-                    note("Nobody has opened the live page, so the lesson starts now.");
+                tokio::select! {
+                    () = self.slides.reached(LessonStage::Started) => {}
+                    () = unattended, if !has_terminal => note("Nobody has the live page open, so the lesson starts now."),
                 }
             };
             if !unless_interrupted(started, "ending the lesson").await? {

@@ -19,10 +19,8 @@ use crate::classroom::Classroom;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LessonStage {
-    /// No browser has asked for the page yet.
-    #[default]
-    Unopened,
     /// The class sees the question. A lesson with rounds stays in this stage until its last round is over.
+    #[default]
     Asked,
     Started,
     /// The teacher has ended a sale that would have gone on.

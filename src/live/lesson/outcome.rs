@@ -10,6 +10,8 @@ use ticketcd_report::numbers::{milliseconds, seconds};
 use ticketcd_report::summary::stale_reads;
 use ticketcd_report::{RunResult, RunVerdict};
 
+use super::Race;
+
 /// How the summary ends when it blames the purchase strategy.
 const ACQUITTAL: &str = "etcd kept its guarantees.";
 
@@ -49,7 +51,11 @@ fn observation(result: &RunResult) -> Option<String> {
         return None;
     }
     if result.walkthroughs.iter().any(|walkthrough| walkthrough.subject == Subject::Purchase) {
-        return Some("The sale is over. One of its purchases was followed through the cluster.".to_owned());
+        let sequel = match Race::of(result, None) {
+            Some(_) => "One of its purchases was followed through the cluster.",
+            None => "Its writes to disk were not recorded, so a purchase cannot be shown step by step.",
+        };
+        return Some(format!("The sale is over. {sequel}"));
     }
     if let Some(stale) = stale_reads(&result.checks) {
         return Some(stale);
@@ -63,9 +69,13 @@ fn observation(result: &RunResult) -> Option<String> {
 
 /// How long the faults kept the shop from selling.
 fn longest_pause(result: &RunResult) -> Option<String> {
+    // A pause is measured from one sale to the next, which would miss one that lasted until the end.
+    if result.availability.as_ref()?.whole.write_outage.is_some_and(|outage| outage.is_lower_bound) {
+        return None;
+    }
     // A slow link stops nothing, so a pause during that fault is only the time that the buyers take to think.
     let outages = result.faults.iter().filter(|fault| fault.kind != FaultKind::Latency);
     let longest = outages.filter_map(|fault| fault.without_sales_seconds).max_by(f64::total_cmp)?;
     let time = if longest < 1.0 { milliseconds(longest * 1e3) } else { seconds(longest) };
-    Some(format!("In this run, the longest time without a sale was {time}."))
+    Some(format!("Around the faults, the longest time without a sale was {time}."))
 }

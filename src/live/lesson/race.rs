@@ -71,7 +71,9 @@ impl Race {
             let held = if synced.is_empty() { "nobody".to_owned() } else { synced.join(", ") };
             steps.push(Step { actor, action, held: Some(held), ..Step::default() });
         }
-        Some(Self { caption: "What happens to one purchase".to_owned(), subject: "who has it on disk".to_owned(), steps })
+        // Without FUSE no fsync is recorded, and the steps would say that etcd confirmed what nobody had on disk.
+        let subject = "who has it on disk".to_owned();
+        (!synced.is_empty()).then(|| Self { caption: "What happens to one purchase".to_owned(), subject, steps })
     }
 
     fn of_table(table: &AnomalyTable, is_of_class: bool) -> Self {
@@ -167,6 +169,8 @@ mod tests {
         let steps = Race::of_purchase(&sequence.map(step)).unwrap().steps;
         let shown: Vec<String> = steps.into_iter().map(|step| format!("{}: {}", step.actor, step.held.unwrap())).collect();
         assert_eq!(shown, ["buyer: nobody", "m1 (leader): m1", "m2: m1, m2", "m1 (leader): m1, m2", "m3: m1, m2, m3"]);
+        let without_fsyncs: Vec<SequenceStep> = sequence.map(step).into_iter().filter(|step| !step.label.starts_with("fsync")).collect();
+        assert!(Race::of_purchase(&without_fsyncs).is_none());
     }
 
     #[test]

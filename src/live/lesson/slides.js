@@ -121,7 +121,7 @@ function currentChapter() {
     const ending = isConcluded ? [endSlide()] : room?.next ? [{ ...nextRoundSlide(room), invitation: `On to round ${room.next.number}` }] : [];
     return { name: "outcome", slides: [...(outcome ? [outcomeSlide()] : []), ...raceSlides(), ...explanationSlides(), ...ending] };
   }
-  if (room ? room.round : state.curves || state.is_open) return { name: "sale", slides: [saleSlide()] };
+  if (room ? room.round : state.has_load_begun) return { name: "sale", slides: [saleSlide()] };
   if (room) return { name: "question", slides: [questionSlide(), ...(room.next ? [nextRoundSlide(room)] : [])] };
   if (lesson.stage !== "asked") return starting(questionSlide());
   return { name: "question", slides: [{ ...questionSlide(), next: "Start the sale", action: "round/start" }] };
