@@ -148,7 +148,7 @@ impl Milestones {
     fn with_successor(&mut self, fault: u32, elected: Leadership) -> Option<Milestone> {
         let Succession { old_leader, line, .. } = self.succession.take_if(|succession| succession.fault == fault)?;
         let outcome = if elected.member == old_leader { "was elected again" } else { "took over" };
-        Some(Milestone { at: line.at, text: format!("{}; {} {outcome}", line.text, elected.member.name()) })
+        Some(Milestone { at: line.at, text: format!("{}; then {} {outcome}", line.text, elected.member.name()) })
     }
 }
 
@@ -239,7 +239,7 @@ mod tests {
     fn a_fault_on_the_leader_has_one_line_that_names_the_successor() {
         let mut milestones = Milestones::default();
         assert!(inject(&mut milestones, 0, FaultKind::Kill, 0).is_empty());
-        assert_eq!(stage(&mut milestones, 0, 2 * SECOND, elected(2)), ["fault 1: killed the leader m1; m3 took over"]);
+        assert_eq!(stage(&mut milestones, 0, 2 * SECOND, elected(2)), ["fault 1: killed the leader m1; then m3 took over"]);
         assert!(stage(&mut milestones, 0, 3 * SECOND, elected(1)).is_empty());
         assert!(stage(&mut milestones, 0, 4 * SECOND, FaultStage::Healed { actions: Vec::new(), recovered_after: 1 }).is_empty());
     }

@@ -93,6 +93,19 @@ impl Table {
         self.rows.push(Row { class, link, cells });
     }
 
+    /// The same without the columns in which every cell is `blank`.
+    pub(super) fn without_columns_of(mut self, blank: &str) -> Self {
+        for index in (0..self.columns.len()).rev() {
+            if self.rows.iter().all(|row| row.cells.get(index).is_some_and(|(_, cell)| cell == blank)) {
+                self.columns.remove(index);
+                for row in &mut self.rows {
+                    row.cells.remove(index);
+                }
+            }
+        }
+        self
+    }
+
     /// The table on a terminal, indented by `indent` columns; nothing without rows.
     pub(super) fn on(&self, screen: Screen, indent: usize) -> String {
         let headings: Vec<&str> = self.columns.iter().map(|column| column.heading.as_str()).collect();

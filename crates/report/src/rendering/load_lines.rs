@@ -83,7 +83,7 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
         lines.push((AFTERWARDS, Vec::from_iter(afterwards.filter(|_| last_orders.is_none()))));
         lines.push(("Held back", Vec::from_iter(held_back(result))));
-        lines.push(("Resent", Vec::from_iter(resent(result))));
+        lines.push(("Resent", Vec::from_iter(resent(result).map(|resent| resent + ", because no response had come"))));
         lines.push(("Background", Vec::from_iter(load.background.map(|background| background.sentence()))));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty() && !is_short))));
         lines.push(("Conflicts", Vec::from_iter(sale::conflicts(result))));
@@ -387,10 +387,10 @@ fn held_back(result: &RunResult) -> Option<String> {
 }
 
 /// A user's script decides for itself what it resends.
-fn resent(result: &RunResult) -> Option<String> {
+pub(crate) fn resent(result: &RunResult) -> Option<String> {
     let resent = result.load.resent_transactions;
     let is_known = resent > 0 && result.sources().author == Author::Ticketcd;
-    is_known.then(|| format!("{}, because no response had come", counted(resent, "transaction")))
+    is_known.then(|| counted(resent, "transaction"))
 }
 
 /// Nothing if no compare failed.

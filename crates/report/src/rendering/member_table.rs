@@ -28,7 +28,7 @@ pub(crate) fn member_table(result: &RunResult) -> Table {
     if !result.member_figures.iter().any(is_measured) {
         return Table::new(&headings);
     }
-    Table::new(&headings).with(result.member_figures.iter().map(|member| {
+    let table = Table::new(&headings).with(result.member_figures.iter().map(|member| {
         let own = resources(result, member);
         let latency = latencies(result, member).map(|figure| figure.as_ref().ok().map(Figure::in_cell));
         let disk = DiskWrite::ALL.map(|write| Some(own?.disk(write)?.p99.in_table()));
@@ -36,7 +36,8 @@ pub(crate) fn member_table(result: &RunResult) -> Table {
         let figures = latency.into_iter().chain(disk).chain([own.map(|own| count(own.leader_changes))]).chain(sizes);
         let figures = figures.map(|figure| figure.unwrap_or_else(|| MISSING.to_owned()));
         [title(result, member)].into_iter().chain(figures).chain([slowness(result, member).unwrap_or_default().to_owned()])
-    }))
+    }));
+    table.without_columns_of(MISSING)
 }
 
 /// What the marks in the table mean, for those that it has.

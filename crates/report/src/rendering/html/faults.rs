@@ -139,7 +139,7 @@ fn columns(result: &RunResult) -> Vec<Column> {
         column("at", &|fault| Some(began(fault))),
         column("lasted", &|fault| Some(length(fault.end_seconds? - fault.start_seconds?))),
         column("sold by then", &|fault| fault.tickets_sold.map(count)),
-        column("purchases held", &|fault| fault.held_seconds.map(length)),
+        column("purchases held before", &|fault| fault.held_seconds.map(length)),
         column(&format!("{}s in flight", unit.noun), &|fault| fault.in_flight.map(unit.count).map(count)),
         column("without leader", &|fault| fault.without_leader().map(Outage::length)),
         column("write outage", &|fault| outage(fault, Access::Write)),

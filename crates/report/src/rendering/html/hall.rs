@@ -186,7 +186,7 @@ mod tests {
         let mut places = vec![Place::Sold, Place::Free, Place::SoldTwice];
         places.extend([Place::Free; 28].into_iter().chain([Place::Sold]));
         let numbered = drawn("Rock", places.clone());
-        for seat in [r#""once">1<"#, r#""free">2<"#, r#""twice">3 ×<"#] {
+        for seat in [r#""once">1<"#, r#""free">2<"#, r#""twice">3<"#] {
             assert!(numbered.contains(seat) && !numbered.contains("<svg"), "{seat} is not in {numbered}");
         }
         places.extend([Place::Free; NUMBERED_MAX]);

@@ -227,13 +227,15 @@ fn describe_shop(sales: &TicketSales) -> (String, Vec<String>) {
 
 fn describe_oversell(sales: &TicketSales, worst: &OversoldType, sold: f64, peak: f64) -> (String, Vec<String>) {
     let excess = counted((peak - worst.stock as f64) as u64, "ticket");
-    let title = format!("{}, {}: oversold by {excess}", printable::cell(&worst.event), printable::cell(&worst.kind));
     let (types, stock) = (count(sales.types), counted(sales.stock, "ticket"));
+    let (event, kind) = (printable::cell(&worst.event), printable::cell(&worst.kind));
+    let what = if sales.types > 1 { format!("The worst of {types} ticket types") } else { format!("‘{event}’") };
+    let title = format!("{what} was oversold by {excess}");
     let sentences = [
+        (sales.types > 1).then(|| format!("It is the type ‘{kind}’ of ‘{event}’.")),
         (worst.crossing.revision != NO_REVISION).then(|| format!("Sales passed the stock at revision {}.", worst.crossing.revision)),
         (sold < peak).then(|| format!("They peaked at {}.", number(peak))),
-        (sales.types > 1)
-            .then(|| format!("This is the worst of {types} ticket types. The whole shop sold {} of {stock}.", count(sales.sold))),
+        (sales.types > 1).then(|| format!("The whole shop sold {} of {stock}.", count(sales.sold))),
     ];
     (title, sentences.into_iter().flatten().collect())
 }
@@ -316,6 +318,6 @@ mod tests {
         let mut shop = shop();
         race(&mut shop, 1..3, "pink");
         let crossing = format!("at revision {}.", race(&mut shop, 3..6, HOSTILE)[1]);
-        assert_shows(shop, &["script&#62;: oversold by 3 tickets", &crossing, ">6 sold<", ">3 exist<", "sold 10 of 12 tickets"]);
+        assert_shows(shop, &["oversold by 3 tickets", "script&#62;’ of", &crossing, ">6 sold<", ">3 exist<", "sold 10 of 12 tickets"]);
     }
 }

@@ -171,7 +171,9 @@ fn errors(result: &RunResult) -> Option<Tile> {
         0 => String::new(),
         later => format!("; {} failed afterwards", count(later)),
     };
-    let remark = format!("{} of {}{in_sale} failed{cause}{more}{later}", count(failed), counted(ended, "operation"));
+    // An order that succeeds at the second attempt is no error, but a rate of zero must not hide it.
+    let resent = load_lines::resent(result).map(|resent| format!("; {resent} resent")).unwrap_or_default();
+    let remark = format!("{} of {}{in_sale} failed{cause}{more}{later}{resent}", count(failed), counted(ended, "operation"));
     let tile =
         Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
     // Errors violate no guarantee, but a green verdict must not hide them.
@@ -192,7 +194,7 @@ fn write_outage(result: &RunResult) -> Option<Tile> {
     // Buyers also stop writing while they think or hold a lock, so a gap in a sale needs a sign that the cluster was in trouble.
     let is_calm = result.faults.is_empty() && whole.failed_requests == 0 && whole.without_leader().is_none();
     let outage = whole.write_outage.filter(|outage| !is_calm || !result.is_sale() && outage.seconds >= STALL_SECONDS)?;
-    let remark = format!("began at {}", seconds(result.load.began_seconds + outage.start_seconds));
+    let remark = format!("as the clients saw it, from {}", seconds(result.load.began_seconds + outage.start_seconds));
     Some(Tile::new("Longest write outage", outage.length_in(result.was_slowed())?, remark).showing(Metric::Outage(Access::Write)))
 }
 

@@ -15,12 +15,17 @@ use crate::measuring::member_outages::{MemberOutage, OutageState};
 use crate::measuring::series::SecondResult;
 use crate::numbers::seconds;
 
+/// The shortest sale whose throughput and latency are shown without a click.
+const SECONDS_MIN: usize = 10;
+
 #[derive(Template)]
 #[template(path = "timeline.html")]
 pub(super) struct Timeline {
     axis: Axis,
     faults: Option<Swimlane>,
     charts: [Chart; 2],
+    /// Whether their few whole seconds would spread sales over outages, and show no failures that the curve of the sale lacks.
+    is_coarse: bool,
     members: Vec<Swimlane>,
     /// The class and the name of each state that occurs in the members' swimlanes.
     legend: Vec<(&'static str, &'static str)>,
@@ -52,6 +57,7 @@ impl Timeline {
         Some(Self {
             faults: if is_below_sale { None } else { faults::swimlane(result, &axis) },
             charts: [throughput(result, time), latency(result, time)],
+            is_coarse: is_below_sale && result.series.len() < SECONDS_MIN && result.load.all_failed() + result.load.shed == 0,
             legend: legend.dedup().collect(),
             members: members.collect(),
             program: program_swimlanes(result, &axis),
@@ -62,9 +68,9 @@ impl Timeline {
         })
     }
 
-    /// Whether the charts have only one value each, which the tiles show better.
+    /// Whether the tiles or the curve of the sale show better what the charts have.
     fn is_brief(&self) -> bool {
-        !self.charts.iter().any(Chart::has_several_columns)
+        self.is_coarse || !self.charts.iter().any(Chart::has_several_columns)
     }
 }
 

@@ -207,7 +207,7 @@ fn a_slow_disk_is_pointed_out_in_every_output() {
     let run = cluster([FAST, &[(128, 90)], FAST], 30, [4, 200, 5]).into_run();
     assert_eq!(remarks(&run), [RemarkKind::SlowDisk, RemarkKind::DiskAboveAdvice].map(|kind| (kind, "m2".to_owned())));
     let text = summary::render(&run.report.result, Screen::plain(200)).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(text.contains("m2 200 ms ~200 ms ≤ 128 ms – 0 – – slow disk m3 5.0 ms ~5.0 ms ≤ 2 ms"), "{text}");
+    assert!(text.contains("m2 200 ms ~200 ms ≤ 128 ms 0 slow disk m3 5.0 ms ~5.0 ms ≤ 2 ms"), "{text}");
     let remark = "m2 had a slow disk: its median WAL fsync took between 64 ms and 128 ms, but at most 2 ms on m1 and m3.";
     assert!(text.contains(remark), "{text}");
     let file = |name| std::fs::read_to_string(run.directory.path().join(name)).unwrap();

@@ -116,7 +116,7 @@ fn the_verdict_and_its_cause_come_before_the_tiles_and_the_timeline() {
         "<strong>violation</strong>",
         "was charged twice.",
         "<div class=\"errors\"><dt>Error rate</dt><dd>18%",
-        "1.3 s<small>began at 24.6 s",
+        "1.3 s<small>as the clients saw it, from 24.6 s",
         "id=\"findings\"",
         "An order was bought more than once.",
         "id=\"timeline\"",
@@ -164,8 +164,14 @@ fn how_far_the_sale_had_come_is_a_column_and_the_failed_operations_add_up() {
     fault.failed_operations = Some(360);
     fault.trouble = Some("m1 did not come back".to_owned());
     let page = page(&result);
-    let parts =
-        ["\"Sold by then\">25<", "\"Purchases held\">1.5 s<", ">360<", "not due to a fault", ">4<", "Fault 1:</b> m1 did not come back"];
+    let parts = [
+        "\"Sold by then\">25<",
+        "\"Purchases held before\">1.5 s<",
+        ">360<",
+        "not due to a fault",
+        ">4<",
+        "Fault 1:</b> m1 did not come back",
+    ];
     assert_in_order(&page, &parts);
     assert!(!page.contains("it began with"));
 }
