@@ -28,9 +28,10 @@ function showCluster({ members, disturbed, partitioned }, words = STATES) {
   const places = members.map((_, index) => place(index, members.length));
   const isDisturbed = (one, other) => disturbed.some(([from, to]) => from === one && to === other);
   const links = places.flatMap(([x1, y1], one) =>
-    places.slice(one + 1).map(([x2, y2], offset) => {
-      const kind = isDisturbed(one, one + 1 + offset) ? "disturbed" : "whole";
-      return element("line", { x1, y1, x2, y2, class: kind });
+    places.flatMap(([x2, y2], other) => {
+      // A line to a member that is down would look like a connection.
+      if (other <= one || members[one] === "down" || members[other] === "down") return [];
+      return [element("line", { x1, y1, x2, y2, class: isDisturbed(one, other) ? "disturbed" : "whole" })];
     }),
   );
   const drawn = members.map((reported, index) => {

@@ -95,6 +95,8 @@ pub(super) struct State {
     pub(super) is_restoring: bool,
     /// Whether the warm-up has a length of zero. Its phase is recorded even then.
     pub(super) skips_warm_up: bool,
+    /// A class measures nothing.
+    pub(super) hides_rate: bool,
     /// Whether the load is a sale to ticketcd's own buyers.
     pub(super) is_sale: bool,
     /// The member whose keys of the snapshot are being read, and how many were.
@@ -260,7 +262,7 @@ impl State {
             return vec![if has_total { activity.to_owned() } else { format!("{activity}: {}", counted(self.responses, "response")) }];
         }
         let is_selling = !matches!(self.phase, Some(Phase::Drain | Phase::Audit));
-        let rate = (self.phase != Some(Phase::LoadOver)).then_some(rate);
+        let rate = (self.phase != Some(Phase::LoadOver) && !self.hides_rate).then_some(rate);
         let mut parts = if is_selling { self.orders_in_words(rate) } else { vec![activity.to_owned()] };
         if is_selling {
             parts[0] = format!("{activity}: {}", parts[0]);

@@ -200,7 +200,7 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     assert_ne!(won[0], won[1]);
     check_phone(&mut phones[usize::from(won[1])], "phone-won.png");
     check_phone(&mut phones[usize::from(won[0])], "phone-lost.png");
-    projector.wait_for(&has_text("hall", "5 · 1 refused"));
+    projector.wait_for(&has_text("hall", "5 (1 refused)"));
     check_slide(&mut projector);
     keep(&mut projector, "class-second-round.png");
     go_on(&mut projector, "End the round");

@@ -104,7 +104,7 @@ fn teach(command: &str, news: &str, points: &[&str]) {
 
 #[test]
 fn quorum_shows_why_a_majority_is_needed() {
-    teach("quorum", "sell the same ticket", &["longest time without a sale", "nothing", "majority of the members"]);
+    teach("quorum", "sell the same ticket", &["sales paused for up to", "nothing", "majority of the members"]);
 }
 
 #[test]
@@ -126,13 +126,13 @@ fn the_lessons_on_replication_fit() {
     require(Prerequisite::Fuse);
     teach("purchase", "tickets", &["writes it to disk", "confirms it to the buyer", "two of the three members"]);
     teach("stale", "is cut off", &["were stale", "serializable"]);
-    teach("retry", "carried out more than once", &["copies in etcd", "an order is carried out twice"]);
+    teach("retry", "carried out more than once", &["copies in etcd", "gets no confirmation", "an order is carried out twice"]);
 }
 
 #[test]
 #[ignore = "extended"]
 fn the_lessons_with_other_releases_fit() {
-    teach("upgrade", "tickets", &["longest time without a sale", "briefly for each member"]);
+    teach("upgrade", "tickets", &["sales paused for up to", "briefly for each member"]);
     // The lesson ends as soon as the bug shows, so the longer time only makes sure that it does.
     teach("defect --duration 2m", "tickets", &["etcd is at fault", "the members end up with different data"]);
 }

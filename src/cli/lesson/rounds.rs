@@ -7,13 +7,14 @@ use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::terminal::{Screen, TITLE, note};
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
-use ticketcd_report::{RunResult, RunVerdict, headline, summary};
+use ticketcd_report::{RunResult, RunVerdict, summary};
 
 use super::projector::{Projector, unless_interrupted};
 use super::{Args, CUT_SHORT, NOT_SHOWN, answer, expectation, explain, for_class, guess, load, question, warn};
 use crate::classroom::{BUYERS_MAX, Classroom};
 use crate::cli::output::create_directory;
 use crate::cli::{Exit, Failure, ending, print};
+use crate::live::verdict_in_words;
 use crate::run::{self, RunOptions};
 use crate::scenario::{Override, Scenario};
 
@@ -77,7 +78,7 @@ pub(super) async fn teach(
             let Some(difference) = unmet(&expected, result.verdict, &result.checks) else {
                 // The projector gives the answer after the round that shows it. The later rounds then show the remedy.
                 if waits_for_teacher && result.verdict == RunVerdict::Violation && !is_answer_on_page {
-                    page.iter().for_each(|page| page.answer(answer(lesson), &headline(result)));
+                    page.iter().for_each(|page| page.answer(answer(lesson), &verdict_in_words(&shown)));
                     is_answer_on_page = true;
                 }
                 break;

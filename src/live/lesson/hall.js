@@ -7,6 +7,12 @@ const NAME_LENGTH_MAX = 9.5;
 
 const linkOf = ({ link }) => link.replace("http://", "");
 
+/** A teacher who has forgotten to let phones in would otherwise find out from the class. */
+function entranceHint(classroom) {
+  const isLoopback = /^(127\.|\[::1\]|localhost:)/.test(linkOf(classroom));
+  return isLoopback ? "This link works only on this machine. For phones, use --live=0.0.0.0:8099." : "";
+}
+
 function showEntrance(classroom) {
   const { students } = classroom.room;
   byId("link").textContent = linkOf(classroom);
@@ -24,11 +30,9 @@ async function fetchQrCode() {
 function newsOfRound({ classroom, members }) {
   const { stage, round } = classroom.room;
   if (stage !== "open") return { title: `Round ${round.number} is over, and every order is being checked…` };
-  const down = members.indexOf("down") + 1;
-  const leader = members.indexOf("leads") + 1;
-  if (!down) return { title: `Round ${round.number} is open. Tap a seat on your phone!` };
-  if (!leader) return { title: `m${down} is down. Orders must wait for a new leader.`, tone: "unknown" };
-  return { title: `m${down} is down, but m${leader} leads and the sale goes on.` };
+  if (!members.includes("down")) return { title: `Round ${round.number} is open. Tap a seat on your phone!` };
+  if (!members.includes("leads")) return { title: "A member is down. Orders must wait for a new leader.", tone: "unknown" };
+  return { title: "A member is down, but another one leads and the sale goes on." };
 }
 
 function refusalsText({ refusals }) {
@@ -51,8 +55,8 @@ function showHall({ seats, refusals }) {
 
 function seatInHall(names, number, refusals) {
   const state = ["free", "sold"][names.length] ?? "twice";
-  const refused = refusals ? ` · ${refusals} refused` : "";
-  const note = element("span", { class: "note-on-seat" }, state === "twice" ? ` · ${timesSold(names)}` : refused);
+  const refused = refusals ? ` (${refusals} refused)` : "";
+  const note = element("span", { class: "note-on-seat" }, state === "twice" ? ` (${timesSold(names)})` : refused);
   const fitting = names.length > NAMES_MAX ? [...names.slice(0, NAMES_MAX - 1), `+ ${names.length - NAMES_MAX + 1} others`] : names;
   const shown = fitting.map((name) => element("bdi", { style: `font-size: ${Math.min(1, NAME_LENGTH_MAX / name.length)}em` }, name));
   return element("li", { class: state, title: names.join(", ") }, element("span", {}, `${number}`, note), ...shown);

@@ -12,6 +12,7 @@ use ticketcd_base::settings::types::Lesson;
 use tokio::sync::watch;
 
 pub(super) use self::outcome::Outcome;
+pub use self::outcome::verdict_in_words;
 pub(super) use self::race::{Race, plain_sentence};
 use crate::classroom::Classroom;
 

@@ -33,16 +33,19 @@ impl Outcome {
     }
 }
 
-fn verdict_in_words(result: &RunResult) -> String {
-    let Conclusion { headline, blame, .. } = conclusion(result);
-    match blame {
-        // The summary names the strategy and its settings, which the class has never heard of.
-        Some(blame) if blame.starts_with("The purchase strategy") && blame.ends_with(ACQUITTAL) => {
-            format!("{headline} The bug is in the shop: {ACQUITTAL}")
-        }
-        // If etcd is at fault, the headline says so.
-        _ => headline.replace('`', ""),
-    }
+/// The verdict in the words of a class, which has seen no prices and has never heard of the strategy's name.
+pub fn verdict_in_words(result: &RunResult) -> String {
+    let conclusion = conclusion(result);
+    let sentences = conclusion.headline.split_inclusive(". ").enumerate();
+    let kept: String =
+        sentences.filter(|(index, sentence)| *index == 0 || !sentence.starts_with("Revenue ")).map(|(_, kept)| kept).collect();
+    let headline = kept.trim_end().replace('`', "");
+    // If etcd is at fault, the headline says so.
+    if blames_shop(&conclusion) { format!("{headline} The bug is in the shop: {ACQUITTAL}") } else { headline }
+}
+
+pub(super) fn blames_shop(conclusion: &Conclusion<'_>) -> bool {
+    conclusion.blame.as_ref().is_some_and(|blame| blame.starts_with("The purchase strategy") && blame.ends_with(ACQUITTAL))
 }
 
 /// Most lessons that pass are about something that the verdict doesn't mention.
@@ -77,5 +80,5 @@ fn longest_pause(result: &RunResult) -> Option<String> {
     let outages = result.faults.iter().filter(|fault| fault.kind != FaultKind::Latency);
     let longest = outages.filter_map(|fault| fault.without_sales_seconds).max_by(f64::total_cmp)?;
     let time = if longest < 1.0 { milliseconds(longest * 1e3) } else { seconds(longest) };
-    Some(format!("Around the faults, the longest time without a sale was {time}."))
+    Some(format!("When the cluster was disturbed, sales paused for up to {time}."))
 }

@@ -2,13 +2,16 @@
 
 use serde::Serialize;
 use ticketcd_history::names::CheckName;
+use ticketcd_history::sources::Author;
 use ticketcd_judge::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
 use ticketcd_judge::core::verdict::SequenceStep;
 use ticketcd_judge::etcd::protocol::walkthrough::Subject;
+use ticketcd_judge::shop::ledger::DUPLICATE_ORDER;
 use ticketcd_report::conclusion::conclusion;
 use ticketcd_report::numbers::count;
 use ticketcd_report::{RunResult, RunVerdict};
 
+use super::outcome::blames_shop;
 use crate::classroom::Classroom;
 
 /// The steps of a violation or of a purchase, which the teacher reveals one by one.
@@ -44,6 +47,12 @@ impl Race {
         let mut race = Self::of_table(table, classroom.is_some());
         if let (Some(classroom), StateHeading::OwnerOfSeat(seat)) = (classroom, &table.state_heading) {
             race.caption = seat_caption(*seat, classroom.buyers_of(*seat));
+        }
+        // The table has only the writes. A built-in strategy repeats one only if it has had no confirmation.
+        let is_resent =
+            conclusion.causes[0].group.is(&DUPLICATE_ORDER) && blames_shop(&conclusion) && result.sources().author == Author::Ticketcd;
+        if let (true, [first, _]) = (is_resent, race.steps.as_mut_slice()) {
+            first.action.push_str(", but gets no confirmation");
         }
         Some(race)
     }
@@ -85,8 +94,9 @@ impl Race {
             Step {
                 actor: if is_numbered && !is_of_class { format!("buyer {}", row.actor) } else { row.actor.clone() },
                 action: row.action.clone(),
-                // A buyer knows only what it has read or written itself.
-                belief: (held.is_some() && (is_numbered || is_of_seat)).then(|| belief(&table.state_heading, row)),
+                // Beside a write, the new stock would look like what the buyer believed when it decided to buy.
+                belief: (held.is_some() && (is_of_seat || is_numbered && row.action.starts_with("reads")))
+                    .then(|| belief(&table.state_heading, row)),
                 held,
                 remark: row.remark.clone(),
             }
@@ -135,8 +145,12 @@ mod tests {
 
     /// The actor of each step, and what it believes.
     fn steps(state_heading: StateHeading, rows: &[[&str; 2]], is_of_class: bool) -> Vec<String> {
-        let row =
-            |[actor, state]: &[&str; 2]| AnomalyRow { actor: (*actor).to_owned(), state: (*state).to_owned(), ..AnomalyRow::default() };
+        let row = |[actor, state]: &[&str; 2]| AnomalyRow {
+            actor: (*actor).to_owned(),
+            action: (if *state == "46" { "writes" } else { "reads" }).to_owned(),
+            state: (*state).to_owned(),
+            ..AnomalyRow::default()
+        };
         let rows = rows.iter().map(row).collect();
         let table = AnomalyTable { actor_heading: ActorHeading::Buyer, state_heading, rows, ..AnomalyTable::default() };
         let steps = Race::of_table(&table, is_of_class).steps;
@@ -184,8 +198,8 @@ mod tests {
     #[test]
     fn only_a_buyer_who_saw_the_stock_has_a_belief() {
         assert_eq!(
-            steps(StateHeading::Stock, &[["2", "48"], ["others", "47"], ["5", ""]], false),
-            ["buyer 2: believes that the stock is 48", "others: ", "buyer 5: "]
+            steps(StateHeading::Stock, &[["2", "48"], ["others", "47"], ["5", ""], ["2", "46"]], false),
+            ["buyer 2: believes that the stock is 48", "others: ", "buyer 5: ", "buyer 2: "]
         );
     }
 }

@@ -3,7 +3,7 @@
 
 const PLAIN_STATES = { ...STATES, partitioned: "cut off", unresponsive: "silent" };
 // What a fault does to the members that it hits.
-const EFFECTS = { kill: "killed", pause: "paused", partition: "cut off", latency: "slowed down", replace: "restarted on another release" };
+const EFFECTS = { kill: "killed", pause: "paused", partition: "cut off", latency: "slowed down", replace: "gets a new release" };
 // The chart of a running sale starts with room for this many seconds.
 const CHART_SECONDS_MIN = 5;
 // A shorter pause in the sale is no news.
@@ -79,7 +79,7 @@ function legendOf(spans) {
 }
 
 /** The whole shop, unless its unsold tickets would hide in the end that one type was oversold. */
-function drawSale({ curves, fault_spans }, isRunning) {
+function drawSale({ curves, fault_spans, outcome }, isRunning) {
   const isOfOneType = !isRunning && isOversellHidden(curves);
   const curve = isOfOneType ? curves.worst : curves.shop;
   const { stock, points } = curve;
@@ -106,6 +106,8 @@ function drawSale({ curves, fault_spans }, isRunning) {
   const times = ticks.map((at) => element("span", { style: `left: ${(100 * at) / seconds}%` }, `${at} s`));
   const what = `${sold === 1 ? "ticket" : "tickets"}${isOfOneType ? " of one type" : ""} sold`;
   const total = element("span", {}, element("b", {}, sold.toLocaleString("en")), ` ${what}`);
+  // Until the outcome is known, the last sales may be missing.
+  total.style.visibility = isRunning || outcome ? "" : "hidden";
   const legend = spans.length > 0 ? [element("span", { class: "faults" }, legendOf(spans))] : [];
   byId("chart").className = sold > stock ? "oversold" : "";
   byId("chart").replaceChildren(element("figcaption", {}, total, ...legend), element("div", { class: "canvas" }, drawing, ...supply), element("div", { class: "times" }, ...times));

@@ -36,7 +36,8 @@ function showGuesses(isShown, kind) {
 
 function roundSlide({ number, introduction }) {
   const show = () => showEntrance(state.classroom);
-  return { name: "round", part: PARTS.sale, title: `Round ${number}`, details: introduction, sections: ["entrance"], show };
+  const hint = entranceHint(state.classroom);
+  return { name: "round", part: PARTS.sale, title: `Round ${number}`, details: introduction, sections: ["entrance"], show, hint };
 }
 
 function nextRoundSlide({ next, round }) {
