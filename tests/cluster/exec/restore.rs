@@ -14,7 +14,8 @@ async fn resume_after_restore(bump: u64) -> (bool, Ended) {
     };
     let faults = format!("fault=[{},{}]", step("save_snapshot={}", false), step(&format!("restore={{bump_revision={bump}}}"), true));
     let arguments = ["--etcd", etcd.path.to_str().unwrap(), "--set", "load.duration=10m", "--set", "cluster.members=1", "--set", &faults];
-    let (run, given) = Run::waiting_in_scenario(&[], &arguments, "").await;
+    // The test follows the steps of the faults in the progress lines.
+    let (run, given) = Run::waiting_in_scenario(&[], &[&["--verbose"], &arguments[..]].concat(), "").await;
     let mut client = given.connect().await;
     // The faults begin with the program's first request.
     client.put("key", "kept", None).await.unwrap();
