@@ -41,10 +41,18 @@ pub(crate) fn member_table(result: &RunResult) -> Table {
 }
 
 /// What the marks in the table mean, for those that it has.
-pub(crate) fn legend(result: &RunResult) -> Vec<String> {
+pub(crate) fn marks(result: &RunResult) -> Vec<String> {
     let figures: Vec<Figure> = result.member_figures.iter().flat_map(|member| latencies(result, member)).flatten().collect();
-    let has_buckets = result.resources.members.iter().any(|member| member.fsync.is_some() || member.backend_commit.is_some());
-    let buckets = has_buckets.then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
+    let buckets = has_disk_times(result).then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
+    explain_marks(&figures).into_iter().chain(buckets).collect()
+}
+
+fn has_disk_times(result: &RunResult) -> bool {
+    result.resources.members.iter().any(|member| member.fsync.is_some() || member.backend_commit.is_some())
+}
+
+/// The ways in which the table could mislead a reader.
+pub(crate) fn caveats(result: &RunResult) -> Vec<String> {
     // A member that is out of service misses leader changes, so the column can understate them.
     let seen = result.resources.members.iter().map(|member| member.leader_changes).max();
     let unseen = result.leader_changes.filter(|all| seen.is_some_and(|seen| *all > seen));
@@ -52,8 +60,9 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     // The remarks about disks leave these members out, although they may have the highest figures in the table.
     let paused = result.member_outages.iter().filter(|outage| outage.state == OutageState::Paused).map(|outage| &outage.member);
     let paused = list(paused.unique(), "and");
-    let paused = (has_buckets && !paused.is_empty()).then(|| format!("The disk times of {paused} may include a pause of the process."));
-    explain_marks(&figures).into_iter().chain(buckets).chain(paused).chain(left_out(result)).chain(unseen).collect()
+    let paused =
+        (has_disk_times(result) && !paused.is_empty()).then(|| format!("The disk times of {paused} may include a pause of the process."));
+    paused.into_iter().chain(left_out(result)).chain(unseen).collect()
 }
 
 fn left_out(result: &RunResult) -> Option<String> {

@@ -483,7 +483,11 @@ impl<'run> Summary<'run> {
     fn operations_and_members(&mut self) {
         let result = self.result;
         self.blocks.extend([operation_table(result), member_table(result)].into_iter().flat_map(spaced_table));
-        let legend = member_table::legend(result).into_iter().chain(operation_table::legend(result)).unique().collect_vec();
+        let legend = [member_table::marks, member_table::caveats, operation_table::legend]
+            .iter()
+            .flat_map(|notes| notes(result))
+            .unique()
+            .collect_vec();
         self.blocks.extend((!legend.is_empty()).then_some(Block::Gap));
         self.blocks.extend(legend.into_iter().map(Block::Paragraph));
     }

@@ -9,7 +9,7 @@ pub(super) fn written_twice(buyer: &str, first: Revision, again: Revision, at: N
     let second =
         AnomalyRow { at_seconds: Some(seconds(at)), ..step(buyer.to_owned(), again, "writes the same order again", "2", "should be 1") };
     table(
-        "One order was written twice, so its buyer was charged twice.",
+        "This order was written twice, so its buyer was charged twice.",
         (first < again).then(|| written(buyer, first)).into_iter().chain([second]).collect(),
     )
 }

@@ -404,8 +404,8 @@ impl StockBook {
     /// The summary shows an anomaly's table without its explanation, so the caption has to say which tickets it is about.
     fn name_tickets_in_table(&self, keys: &Keyspace, anomaly: &mut Anomaly) {
         let (event, subject) = match anomaly.keys.first().and_then(|key| keys.parse(key.as_bytes())) {
-            Some(ShopKey::Ticket { event, kind }) => (event, format!("the {kind} tickets")),
-            Some(ShopKey::Seat { event, kind, .. }) => (event, format!("one of the {} seats", kind.name())),
+            Some(ShopKey::Ticket { event, kind }) => (event, format!("the ticket type ‘{kind}’")),
+            Some(ShopKey::Seat { event, kind, .. }) => (event, format!("a seat of the ticket type ‘{}’", kind.name())),
             Some(ShopKey::Event(event)) => (event, "the counter".to_owned()),
             _ => return,
         };

@@ -3,6 +3,7 @@
 use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_judge::checks::check_infos;
+use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::result::RunResult;
 use crate::deciding::waivers;
@@ -21,11 +22,20 @@ pub(super) struct CheckRow {
     promise: String,
     /// Why it has this outcome, and what it examined.
     remarks: Vec<String>,
+    /// A remark that is shown only after a click.
+    folded: Option<String>,
 }
 
 impl CheckRow {
     fn new(name: &str, outcome: Outcome, promise: &str, remarks: Vec<String>) -> Self {
-        Self { name: name.to_owned(), class: outcome.1.class, outcome: outcome.signed(), promise: promise.to_owned(), remarks }
+        Self {
+            name: name.to_owned(),
+            class: outcome.1.class,
+            outcome: outcome.signed(),
+            promise: promise.to_owned(),
+            remarks,
+            folded: None,
+        }
     }
 }
 
@@ -48,8 +58,10 @@ impl CheckRows {
         let promise = |name: &str| infos.iter().find(|info| info.name == name).map_or("", |info| info.promise);
         let rows = result.checks.iter().map(|finding| {
             let examined = Some(evidence(finding).iter().join(", ")).filter(|examined| !examined.is_empty());
-            let remarks = finding.reason.iter().cloned().chain(examined).collect();
-            CheckRow::new(&finding.name, waivers::outcome(finding, &result.known), promise(&finding.name), remarks)
+            // The counts show how much a pass is worth. Beside a violation, they would only distract from it.
+            let (shown, folded) = if finding.verdict == Verdict::Violation { (None, examined) } else { (examined, None) };
+            let remarks = finding.reason.iter().cloned().chain(shown).collect();
+            CheckRow { folded, ..CheckRow::new(&finding.name, waivers::outcome(finding, &result.known), promise(&finding.name), remarks) }
         });
         let (passed, mut notable): (Vec<_>, Vec<_>) = rows.partition(|row| row.class == GOOD.class);
         let objectives = result.objectives.iter();
@@ -60,6 +72,7 @@ impl CheckRows {
             outcome: "not checked".to_owned(),
             promise: promise(&check.name).to_owned(),
             remarks: vec![format!("Not checked because {}.", check.reason)],
+            folded: None,
         });
         Self { notable, passed, not_checked: not_checked.collect() }
     }

@@ -93,8 +93,9 @@ pub(super) fn swimlane_of(marks: Vec<Mark<'_>>, axis: &Axis) -> Option<Swimlane>
 pub(super) fn longest_hold(result: &RunResult) -> Option<String> {
     let holds = (1..).zip(&result.faults).filter_map(|(number, fault): (usize, _)| Some((number, fault.held_seconds?)));
     let (number, held) = holds.max_by(|(_, one), (_, other)| one.total_cmp(other))?;
-    (held >= VISIBLE_HOLD_SECONDS)
-        .then(|| format!("Purchases were deliberately held for up to {} to wait for fault {number}.", seconds(held)))
+    (held >= VISIBLE_HOLD_SECONDS).then(|| {
+        format!("Purchases were deliberately held for up to {} to wait for fault {number}, which counts in their latency.", seconds(held))
+    })
 }
 
 /// A column of the table, with a cell for each fault that has the figure.

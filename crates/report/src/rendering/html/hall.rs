@@ -144,8 +144,9 @@ fn section(hall: &HallSales, types: u64, is_numbered: bool) -> Section {
         (types > 1 && hall.sold_twice > 0).then(|| format!("{} more than once", count(hall.sold_twice))),
         (hall.seats_per_place > 1).then(|| format!("one seat in {} is drawn", count(hall.seats_per_place))),
     ];
+    let kind = if types > 1 { format!(", ticket type ‘{}’", printable::cell(&hall.kind)) } else { String::new() };
     Section {
-        name: format!("{}, {}", printable::cell(&hall.event), printable::cell(&hall.kind)),
+        name: format!("{}{kind}", printable::cell(&hall.event)),
         remark: remarks.into_iter().flatten().join(", "),
         plan: (!is_numbered).then(|| plan(&looks)),
         numbered: if is_numbered { looks } else { Vec::new() },

@@ -8,8 +8,8 @@ use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_
 use crate::measuring::rate_search::{CapacityResult, CapacityStep};
 use crate::numbers::count;
 use crate::rendering::fault_table::fault_name;
-use crate::rendering::operation_table::{legend, operation_title};
-use crate::table::{Table, capitalized};
+use crate::rendering::operation_table::operation_title;
+use crate::table::Table;
 
 /// The largest number of faults that get a chart of percentiles.
 const DISTRIBUTIONS_MAX: usize = 12;
@@ -23,12 +23,6 @@ pub(super) fn all_phases(result: &RunResult) -> Table {
         names.into_iter().chain(figures.map(|statistic| line.figure(statistic).with_unit()))
     });
     Table::new(&["operation", "phase", "clock", "#count", "#p50", "#p90", "#p95", "#p99", "#p99.9", "#max"]).named("wide").with(rows)
-}
-
-/// What a reader must know about the figures in the tables.
-pub(super) fn caveats(result: &RunResult) -> Vec<String> {
-    let stalls = result.load.stall_caveat().filter(|_| result.has_faults()).map(|caveat| format!("{}.", capitalized(caveat)));
-    legend(result).into_iter().chain(stalls).collect()
 }
 
 /// The latency from which on the points of a spectrum are only lower bounds.

@@ -235,7 +235,8 @@ fn describe_oversell(sales: &TicketSales, worst: &OversoldType, sold: f64, peak:
         (sales.types > 1).then(|| format!("It is the type ‘{kind}’ of ‘{event}’.")),
         (worst.crossing.revision != NO_REVISION).then(|| format!("Sales passed the stock at revision {}.", worst.crossing.revision)),
         (sold < peak).then(|| format!("They peaked at {}.", number(peak))),
-        (sales.types > 1).then(|| format!("The whole shop sold {} of {stock}.", count(sales.sold))),
+        // If the whole shop is oversold, the headline has these figures.
+        (sales.types > 1 && sales.sold <= sales.stock).then(|| format!("The whole shop sold {} of {stock}.", count(sales.sold))),
     ];
     (title, sentences.into_iter().flatten().collect())
 }

@@ -372,6 +372,9 @@ fn the_first_member_that_returns_is_not_shown_as_slow_for_the_outage_of_all() {
         (0..64).for_each(|number| history.put(7 * SECOND + number * MS, &[(1, 2_000)], true));
         let run = history.into_run();
         assert_eq!(run.decide("members.put.response.p50 below 1s").outcome, Missed, "an objective leaves out nothing");
+        let page = std::fs::read_to_string(run.directory.path().join("report.html")).unwrap();
+        let unfolded = page.split_once("id=\"members\"").unwrap().1.split("<details").next().unwrap();
+        assert_eq!(unfolded.contains("without a quorum"), killed.len() > 1, "{unfolded}");
         summary::render(&run.report.result, Screen::plain(200)).split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let (all, one) = (text(&[0, 1, 2]), text(&[1]));

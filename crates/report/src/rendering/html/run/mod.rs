@@ -90,9 +90,11 @@ impl<'run> Page<'run> {
     fn warnings(&self) -> Vec<(&'static str, String)> {
         let disturbed = load_lines::disturbed(self.result).map(|sentence| (load_lines::DISTURBED, format!("{}.", capitalized(&sentence))));
         let unchecked = web_shop::unchecked(self.result).map(|sentence| ("Untested", sentence));
+        let stalls = load_lines::stall_caveat(self.result).map(|caveat| ("Caveat", format!("{}.", capitalized(caveat))));
         unchecked
             .into_iter()
             .chain(disturbed)
+            .chain(stalls)
             .chain(load_lines::incidents::lines(self.result))
             .chain(members::remarks(self.result).trouble)
             .collect()
