@@ -17,7 +17,7 @@ mod students;
 mod totals;
 
 pub(crate) use checking::while_checking;
-pub use lesson::{LessonStage, Slides, verdict_in_words};
+pub use lesson::{LessonStage, Slides, for_slide};
 pub use line::Progress;
 pub use milestones::Sale;
 pub use page::{Page, Viewer};

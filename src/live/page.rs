@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::lesson::{Outcome, Race, Slides, plain_sentence};
+use super::lesson::{Outcome, Race, Slides, for_slide, plain_sentence};
 use super::metrics;
 use super::picture::{OnSale, Painter, Picture};
 use super::sale::SaleCurves;
@@ -143,10 +143,10 @@ impl Page {
     /// Shows what will be run: the question of a lesson, or the name of a scenario.
     pub fn introduce(&self, scenario: &Scenario) {
         let lesson = scenario.lesson.as_ref().filter(|_| self.slides.is_some());
-        let title = lesson.map_or(&scenario.name, |lesson| &lesson.question);
+        let title = lesson.map_or_else(|| printable::text(&scenario.name).into_owned(), |lesson| for_slide(&lesson.question));
         let mut state = self.state.lock();
         *state = PageState {
-            title: printable::text(title).into_owned(),
+            title,
             description: printable::text(&scenario.description).into_owned(),
             is_shop: scenario.load.workload == Workload::Shop,
             viewers: std::mem::take(&mut state.viewers),
@@ -205,7 +205,7 @@ impl Page {
 
     /// Shows the answer of a lesson in place of the verdict.
     pub fn answer(&self, answer: String, explanation: &str) {
-        self.state.lock().answer = Some(shown([&answer, explanation]));
+        self.state.lock().answer = Some([&answer, explanation].map(for_slide));
     }
 
     /// Hands the report of the last run to everyone who looks at the page, and closes it.

@@ -12,6 +12,7 @@ use ticketcd_base::settings::units::Share;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, FaultStage};
 use ticketcd_history::fault::{FaultAction, Link, LinkChange};
+use ticketcd_history::names::FaultKind;
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, nanos, seconds};
 use ticketcd_judge::explain::{Explain, fault_name};
 use ticketcd_report::member_outages::is_partitioned;
@@ -234,7 +235,12 @@ impl Painter {
                     fault.name = fault_name(&fault.kind, members, actions, *leader);
                     fault.injected = Some(at);
                     fault.actions.clone_from(actions);
-                    let members = members.iter().map(|member| member.name()).collect();
+                    // A single broken link has two ends, but cuts nobody off.
+                    let all = self.state.members().count();
+                    let is_hit = |member: &&MemberIndex| {
+                        fault.kind != FaultKind::Partition.as_str() || is_partitioned(**member, all, actions.iter())
+                    };
+                    let members = members.iter().filter(is_hit).map(|member| member.name()).collect();
                     self.fault_spans.insert(number, FaultSpan { kind: fault.kind.clone(), members, from: seconds(at), until: None });
                     if self.fault_spans.len() > SPANS_MAX {
                         self.fault_spans.pop_first();

@@ -170,6 +170,20 @@ fn ctrl_c_ends_a_longer_sale_and_shows_the_answer() {
 }
 
 #[test]
+fn a_sale_that_is_ended_before_its_faults_does_not_prove_the_answer() {
+    let directory = tempfile::tempdir().unwrap();
+    let quorum = include_str!("../../scenarios/lessons/quorum.toml").replace("at = \"3s\"", "at = \"4m\"").replace("12s", "5m");
+    let file = directory.path().join("late.toml");
+    std::fs::write(&file, quorum).unwrap();
+    let (run, mut page) = open(&[file.to_str().unwrap(), "--duration", "5m"], directory.path());
+    go_on(&mut page, "Start the sale");
+    page.wait_for("document.querySelector('#chart polyline') !== null");
+    go_on(&mut page, "End the sale");
+    page.wait_for(&shows("stopped early"));
+    run.end(130);
+}
+
+#[test]
 fn the_projector_says_that_a_lesson_was_stopped() {
     let directory = tempfile::tempdir().unwrap();
     let (run, mut page) = open(&["quorum"], directory.path());

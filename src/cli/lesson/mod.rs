@@ -160,8 +160,9 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, projector: Opt
     let last_line = summary::last_line(&result, &finished.directory, screen);
     // An early end can explain a missing violation, but not an unexpected one.
     let is_excused = result.interrupted && result.verdict != RunVerdict::Violation;
-    // With --duration, the teacher usually ends the sale before its time is up.
-    let was_cut_short = if difference.is_some() { is_excused } else { result.interrupted && args.duration.is_none() };
+    // With --duration, the teacher usually ends the sale before its time is up. That is too early only if a fault was still to come.
+    let is_early = args.duration.is_none() || result.faults.iter().any(|fault| fault.start_seconds.is_none());
+    let was_cut_short = if difference.is_some() { is_excused } else { result.interrupted && is_early };
     if !was_cut_short {
         super::ending::record_expectation(&expected, &result, &finished.directory);
     }
@@ -210,7 +211,7 @@ fn explain(lesson: &Lesson, guess: Option<u8>, page: Option<&Page>, directory: &
     let screen = Screen::of_stdout();
     let answer = answer(lesson);
     if let Some(page) = page {
-        page.answer(answer.clone(), &lesson.explanation.replace('`', ""));
+        page.answer(answer.clone(), &lesson.explanation);
     }
     let praise = if guess == Some(lesson.answer) { " You were right." } else { "" };
     let answer = screen.wrapped("  ", &screen.paint(GOOD, &(answer + praise)));

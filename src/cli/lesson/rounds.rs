@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use ticketcd_base::printable;
 use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::terminal::{Screen, TITLE, note};
 use ticketcd_report::decide::unmet;
@@ -14,7 +13,7 @@ use super::{Args, CUT_SHORT, NOT_SHOWN, answer, expectation, explain, for_class,
 use crate::classroom::{BUYERS_MAX, Classroom};
 use crate::cli::output::create_directory;
 use crate::cli::{Exit, Failure, ending, print};
-use crate::live::verdict_in_words;
+use crate::live::for_slide;
 use crate::run::{self, RunOptions};
 use crate::scenario::{Override, Scenario};
 
@@ -52,7 +51,7 @@ pub(super) async fn teach(
         warn(sentence, screen)
     };
     'lesson: for ((number, round), scenario) in (1..).zip(&lesson.rounds).zip(scenarios) {
-        let introduction = printable::text(&round.introduction);
+        let introduction = for_slide(&round.introduction);
         for attempt in 1..=TRIES_MAX {
             print(&format!("\n{}", screen.wrapped("  ", &screen.paint(TITLE, &format!("Round {number}: {introduction}")))))?;
             classroom.announce(number, &introduction);
@@ -76,9 +75,10 @@ pub(super) async fn teach(
             let (expected, result) = (expectation(scenario), &finished.result);
             ending::record_expectation(&expected, result, &last);
             let Some(difference) = unmet(&expected, result.verdict, &result.checks) else {
-                // The projector gives the answer after the round that shows it. The later rounds then show the remedy.
+                // The projector gives the answer and the first sentence of the explanation now. The later rounds show the remedy.
                 if waits_for_teacher && result.verdict == RunVerdict::Violation && !is_answer_on_page {
-                    page.iter().for_each(|page| page.answer(answer(lesson), &verdict_in_words(&shown)));
+                    let reason = lesson.explanation.split_inclusive(". ").next().unwrap_or_default();
+                    page.iter().for_each(|page| page.answer(answer(lesson), reason));
                     is_answer_on_page = true;
                 }
                 break;
@@ -107,7 +107,7 @@ pub(super) async fn teach(
         remark(CUT_SHORT)?;
     }
     if !is_answer_in_doubt {
-        classroom.explain(&printable::text(&lesson.explanation.replace('`', "")));
+        classroom.explain(&for_slide(&lesson.explanation));
         explain(lesson, guess, page.filter(|_| !is_answer_on_page), &last)?;
     }
     Ok((exit, last))

@@ -32,7 +32,7 @@ function newsOfRound({ classroom, members }) {
   if (stage !== "open") return { title: `Round ${round.number} is over, and every order is being checked…` };
   if (!members.includes("down")) return { title: `Round ${round.number} is open. Tap a seat on your phone!` };
   if (!members.includes("leads")) return { title: "A member is down. Orders must wait for a new leader.", tone: "unknown" };
-  return { title: "A member is down, but another one leads and the sale goes on." };
+  return { title: "A member is down, but the sale goes on." };
 }
 
 function refusalsText({ refusals }) {

@@ -5,6 +5,7 @@
 mod outcome;
 mod race;
 
+use itertools::Itertools as _;
 use serde::Serialize;
 use serde_json::{Value, json};
 use ticketcd_base::printable;
@@ -12,9 +13,13 @@ use ticketcd_base::settings::types::Lesson;
 use tokio::sync::watch;
 
 pub(super) use self::outcome::Outcome;
-pub use self::outcome::verdict_in_words;
 pub(super) use self::race::{Race, plain_sentence};
 use crate::classroom::Classroom;
+
+/// A lesson's text as one paragraph, without the marks around code.
+pub fn for_slide(text: &str) -> String {
+    printable::text(&text.replace('`', "").split_whitespace().join(" ")).into_owned()
+}
 
 /// How far a lesson has come. It never goes back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -52,7 +57,7 @@ struct Progress {
 
 impl Slides {
     pub fn new(lesson: &Lesson, classroom: Option<Classroom>, is_open_ended: bool) -> Self {
-        let guesses = lesson.guesses.iter().map(|guess| printable::text(guess).into_owned()).collect();
+        let guesses = lesson.guesses.iter().map(|guess| for_slide(guess)).collect();
         Self { guesses, answer: lesson.answer, is_open_ended, classroom, progress: watch::Sender::default() }
     }
 
@@ -132,6 +137,11 @@ mod tests {
         assert!(slides.end_sale() && !slides.end_sale() && !slides.end_lesson());
         slides.advance_to(LessonStage::Concluded);
         assert!(slides.end_lesson() && !slides.start_sale());
+    }
+
+    #[test]
+    fn a_text_of_several_lines_becomes_one_paragraph() {
+        assert_eq!(for_slide("The `put` fails.\r\n\nWhat happens?\n"), "The put fails. What happens?");
     }
 
     #[test]

@@ -20,8 +20,8 @@ pub(in crate::live) struct Outcome {
     verdict: RunVerdict,
     /// The first sentence is what the class should notice most.
     text: String,
-    /// Whether the chart of the sale still holds. It doesn't if the members disagree about what was sold.
-    is_chart_valid: bool,
+    /// False if the members disagree about what was sold, or if the lesson is about a single purchase.
+    has_chart: bool,
 }
 
 impl Outcome {
@@ -29,12 +29,12 @@ impl Outcome {
         let is_recounted = oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some();
         let is_in_doubt = result.checks.iter().any(|finding| finding.is(&oversell::CHECK) && finding.verdict == Verdict::Unknown);
         let text = observation(result).unwrap_or_else(|| verdict_in_words(result));
-        Self { verdict: result.verdict, text, is_chart_valid: !is_recounted && !is_in_doubt }
+        Self { verdict: result.verdict, text, has_chart: !is_recounted && !is_in_doubt && !follows_purchase(result) }
     }
 }
 
 /// The verdict in the words of a class, which has seen no prices and has never heard of the strategy's name.
-pub fn verdict_in_words(result: &RunResult) -> String {
+fn verdict_in_words(result: &RunResult) -> String {
     let conclusion = conclusion(result);
     let sentences = conclusion.headline.split_inclusive(". ").enumerate();
     let kept: String =
@@ -48,12 +48,16 @@ pub(super) fn blames_shop(conclusion: &Conclusion<'_>) -> bool {
     conclusion.blame.as_ref().is_some_and(|blame| blame.starts_with("The purchase strategy") && blame.ends_with(ACQUITTAL))
 }
 
+fn follows_purchase(result: &RunResult) -> bool {
+    result.verdict == RunVerdict::Pass && result.walkthroughs.iter().any(|walkthrough| walkthrough.subject == Subject::Purchase)
+}
+
 /// Most lessons that pass are about something that the verdict doesn't mention.
 fn observation(result: &RunResult) -> Option<String> {
     if result.verdict != RunVerdict::Pass {
         return None;
     }
-    if result.walkthroughs.iter().any(|walkthrough| walkthrough.subject == Subject::Purchase) {
+    if follows_purchase(result) {
         let sequel = match Race::of(result, None) {
             Some(_) => "One of its purchases was followed through the cluster.",
             None => "Its writes to disk were not recorded, so a purchase cannot be shown step by step.",

@@ -3,7 +3,7 @@
 
 const PLAIN_STATES = { ...STATES, partitioned: "cut off", unresponsive: "silent" };
 // What a fault does to the members that it hits.
-const EFFECTS = { kill: "killed", pause: "paused", partition: "cut off", latency: "slowed down", replace: "gets a new release" };
+const EFFECTS = { kill: "killed", pause: "paused", partition: "cut off", latency: "slowed down", replace: "given a new release" };
 // The chart of a running sale starts with room for this many seconds.
 const CHART_SECONDS_MIN = 5;
 // A shorter pause in the sale is no news.
@@ -31,6 +31,8 @@ function troubleOf({ members, partitioned, fault_spans }) {
   return listed(troubles);
 }
 
+const hasConnectedLeader = ({ members, partitioned }) => members.some((state, index) => state === "leads" && !partitioned.includes(index));
+
 /** The one thing to notice about a running sale. */
 function newsOf(state) {
   const { alarm, charged_twice, curves, fault_spans, members, is_open } = state;
@@ -43,15 +45,19 @@ function newsOf(state) {
   if (trouble && connected < needed) {
     return { title: `${trouble}, so there is no majority.`, details: `A write needs ${needed} connected members, or two groups could sell the same ticket.`, tone: "unknown" };
   }
-  if (trouble) return { title: `${trouble}.`, details: `${connected} of ${members.length} members are still connected, which is a majority.` };
+  if (trouble) {
+    const sequel = hasConnectedLeader(state) ? "which is a majority" : "and have yet to elect a leader";
+    return { title: `${trouble}.`, details: `${connected} of ${members.length} members are connected, ${sequel}.` };
+  }
   const active = fault_spans.filter(({ until }) => until === null);
   if (active.some(({ kind }) => kind === "lose_responses")) return { title: "The network is losing some of etcd's responses." };
   const slow = active.filter(({ kind }) => kind === "latency").flatMap((span) => span.members);
-  if (slow.length > 0) return { title: `The shop is selling tickets, and the network to ${listed(slow)} is slow.` };
+  if (slow.length > 0) return { title: `The network to ${listed(slow)} is slow.` };
   if (!state.is_shop) return { title: "The clients are sending requests." };
   if (curves && soldBy(curves.shop) >= curves.shop.stock) return { title: "Every ticket is sold." };
   const pause = curves ? Math.floor(curves.until - (curves.shop.points.at(-1)?.[0] ?? curves.from)) : 0;
-  return { title: pause >= PAUSE_SECONDS_MIN ? `No ticket has been sold for ${pause} seconds.` : "The shop is selling tickets." };
+  if (pause >= PAUSE_SECONDS_MIN) return { title: `No ticket has been sold for ${pause} seconds.` };
+  return { title: active.length > 0 ? `Something is wrong: ${legendOf(active)}.` : "The shop is selling tickets." };
 }
 
 function showExperiment(state, isRunning) {
@@ -65,17 +71,15 @@ function showExperiment(state, isRunning) {
   if (state.curves) drawSale(state, isRunning);
 }
 
-/** The faults in a few words, such as "m1 killed, m2 cut off". */
+/** The faults in a few words, such as "m1 killed; m2 cut off". */
 function legendOf(spans) {
   const kinds = [...new Set(spans.map(({ kind }) => kind))];
   const inWords = (kind) => {
     if (kind === "lose_responses") return "responses get lost";
-    const hit = new Set(spans.filter((span) => span.kind === kind).map(({ members }) => listed(members)));
-    const effect = EFFECTS[kind];
-    if (!effect) return kind.replaceAll("_", " ");
-    return `${hit.size === 1 ? [...hit][0] : "a member"} ${effect}`;
+    const hit = new Set(spans.filter((span) => span.kind === kind).flatMap(({ members }) => members));
+    return hit.size > 0 && EFFECTS[kind] ? `${listed([...hit].sort())} ${EFFECTS[kind]}` : kind.replaceAll("_", " ");
   };
-  return kinds.map(inWords).join(", ");
+  return kinds.map(inWords).join("; ");
 }
 
 /** The whole shop, unless its unsold tickets would hide in the end that one type was oversold. */

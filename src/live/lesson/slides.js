@@ -66,7 +66,7 @@ function outcomeSlide() {
   const tone = isRemarkFirst ? "unknown" : ({ pass: "", violation: "violation" }[outcome.verdict] ?? "unknown");
   const slide = { name: "outcome", part: PARTS.sale, title, tone };
   if (classroom) return { ...slide, details, sections: ["classroom"], show: () => showHall(classroom.room) };
-  if (!curves || !outcome.is_chart_valid) return { ...slide, details };
+  if (!curves || !outcome.has_chart) return { ...slide, details };
   return { ...slide, details, sections: ["experiment"], show: () => showExperiment(state, false) };
 }
 
