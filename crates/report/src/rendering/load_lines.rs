@@ -381,9 +381,14 @@ fn duration(length_seconds: f64) -> String {
 
 /// The longest time that purchases waited for a fault. It counts in the latency.
 fn held_back(result: &RunResult) -> Option<String> {
+    let (fault, held) = longest_hold(result)?;
+    Some(format!("ticketcd delayed purchases by up to {} to time fault {fault} (part of the latency)", milliseconds(held * 1e3)))
+}
+
+/// The number of the fault for which purchases were held longest, and that time in seconds.
+pub(crate) fn longest_hold(result: &RunResult) -> Option<(usize, f64)> {
     let holds = (1..).zip(&result.faults).filter_map(|(number, fault): (usize, _)| Some((number, fault.held_seconds?)));
-    let (fault, held) = holds.max_by(|(_, one), (_, other)| one.total_cmp(other))?;
-    Some(format!("ticketcd delayed purchases by up to {} to time fault {fault}", milliseconds(held * 1e3)))
+    holds.max_by(|(_, one), (_, other)| one.total_cmp(other))
 }
 
 /// A user's script decides for itself what it resends.

@@ -13,6 +13,7 @@ use crate::measuring::availability::Outage;
 use crate::measuring::windows::{FaultResult, Timeline};
 use crate::numbers::{count, milliseconds, seconds};
 use crate::rendering::fault_table::{fault_name, in_flight_unit};
+use crate::rendering::load_lines;
 use crate::table::Table;
 
 /// The largest number of rows in the swimlane of faults. Further overlapping faults share the last row.
@@ -91,11 +92,9 @@ pub(super) fn swimlane_of(marks: Vec<Mark<'_>>, axis: &Axis) -> Option<Swimlane>
 
 /// Why the sales may stand still before a fault.
 pub(super) fn longest_hold(result: &RunResult) -> Option<String> {
-    let holds = (1..).zip(&result.faults).filter_map(|(number, fault): (usize, _)| Some((number, fault.held_seconds?)));
-    let (number, held) = holds.max_by(|(_, one), (_, other)| one.total_cmp(other))?;
-    (held >= VISIBLE_HOLD_SECONDS).then(|| {
-        format!("Purchases were deliberately held for up to {} to wait for fault {number}, which counts in their latency.", seconds(held))
-    })
+    let (number, held) = load_lines::longest_hold(result)?;
+    (held >= VISIBLE_HOLD_SECONDS)
+        .then(|| format!("Purchases were deliberately held for up to {} to wait for fault {number}.", seconds(held)))
 }
 
 /// A column of the table, with a cell for each fault that has the figure.

@@ -64,8 +64,12 @@ pub(super) fn charts(result: &RunResult, time: TimeAxis) -> Vec<Chart> {
     let quota = quota.map(|quota| format!(" (quota: {})", mebibytes(quota))).unwrap_or_default();
     let charts = [
         latency("member-latency", "Latency p99 (log scale)", responses),
-        latency("member-fsync", "WAL fsync p99 (upper bound of its bucket)", buckets(|interval| interval.fsync_p99)),
-        latency("member-commit", "Backend commit p99 (upper bound of its bucket)", buckets(|interval| interval.backend_commit_p99)),
+        latency("member-fsync", "WAL fsync p99 (upper bound of its bucket, log scale)", buckets(|interval| interval.fsync_p99)),
+        latency(
+            "member-commit",
+            "Backend commit p99 (upper bound of its bucket, log scale)",
+            buckets(|interval| interval.backend_commit_p99),
+        ),
         size("member-memory", "Memory in MiB", sizes(|interval| interval.resident_mib)),
         size("member-database", &format!("Database size in MiB{quota}"), databases),
     ];

@@ -98,6 +98,8 @@ impl SaleChart {
         if worst.is_none() && oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some() {
             chart.title = format!("{} of {} sold", tickets_sold(result, sales.sold).ok()?, counted(sales.stock, "ticket"));
         }
+        // A new leader commits the orders that were in flight, so the curve can rise during a write outage.
+        chart.sentences.extend(result.has_faults().then(|| "A ticket counts once etcd has it, even if its buyer still waits.".to_owned()));
         chart.sentences.extend(faults::longest_hold(result));
         chart.sentences.extend(caveat(result).filter(|_| worst.is_none()));
         let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);

@@ -10,7 +10,7 @@ use crate::deciding::result::RunResult;
 use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::{most_often, objectives};
 use crate::measuring::latency::{Clock, Statistic, Timed};
-use crate::numbers::{count, counted, list, money, precise_percent, rate, seconds};
+use crate::numbers::{count, counted, list, milliseconds, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::{behind_tickets_sold, oversold, tickets_sold};
 use crate::rendering::load_lines::{self, has_load, sold_out};
 use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
@@ -185,8 +185,11 @@ fn latency(result: &RunResult) -> Option<Tile> {
     let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
     let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
     let refusals = if line.unmeasured.sold_out > 0 { "; sold-out responses are left out" } else { "" };
+    let held =
+        load_lines::longest_hold(result).map(|(_, held)| format!("; includes holds by ticketcd of up to {}", milliseconds(held * 1e3)));
+    let held = held.unwrap_or_default();
     let name = format!("{} latency, p99", capitalized(&operation_title(line.operation)));
-    Some(Tile::new(&name, p99, format!("p50 {p50}{refusals}")).showing(metric))
+    Some(Tile::new(&name, p99, format!("p50 {p50}{refusals}{held}")).showing(metric))
 }
 
 fn write_outage(result: &RunResult) -> Option<Tile> {

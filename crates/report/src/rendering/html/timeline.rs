@@ -109,8 +109,8 @@ fn latency(result: &RunResult, time: TimeAxis) -> Chart {
         Line::new(name, class, result.series.iter().map(value)).with_lower_bounds(lower_bounds)
     };
     let lines = vec![
-        line("p50", "median", Statistic::P50, |second| second.response_p50_ms),
-        line("p99", "two", Statistic::P99, |second| second.response_p99_ms),
+        line("p50", "latency", Statistic::P50, |second| second.response_p50_ms),
+        line("p99", "latency dashed", Statistic::P99, |second| second.response_p99_ms),
     ];
     Chart::latency_over_time("latency", "Latency by start time (log scale)", time.intervals(result), lines, faults::bands(result))
 }
