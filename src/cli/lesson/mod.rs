@@ -191,7 +191,7 @@ fn for_class(result: &RunResult, scenario: &Scenario) -> RunResult {
         table.caption.truncate(start);
         // The table's stock would otherwise seem to contradict that of the whole shop.
         if scenario.dataset.all_types() > 1 {
-            table.caption.push_str(" The table shows one ticket type.");
+            table.caption.push_str(" This is one of several ticket types in the shop.");
         }
     }
     result

@@ -3,7 +3,7 @@
 
 const PLAIN_STATES = { ...STATES, partitioned: "cut off", unresponsive: "silent" };
 // What a fault does to the members that it hits.
-const EFFECTS = { kill: "killed", pause: "paused", partition: "cut off", latency: "slowed down", replace: "given a new release" };
+const EFFECTS = { kill: "killed", pause: "paused", partition: "cut off", latency: "slowed down" };
 // The chart of a running sale starts with room for this many seconds.
 const CHART_SECONDS_MIN = 5;
 // A shorter pause in the sale is no news.
@@ -21,10 +21,11 @@ const isOversellHidden = ({ shop, worst }) => worst !== null && soldBy(shop) <= 
 
 /** Which members are in trouble, such as "m1 is down and m2 is cut off". Empty if none is. */
 function troubleOf({ members, partitioned, fault_spans }) {
-  const cutOff = fault_spans.filter(({ kind, until }) => kind === "partition" && until === null).flatMap((span) => span.members);
+  const hitBy = (wanted) => fault_spans.filter(({ kind, until }) => kind === wanted && until === null).flatMap((span) => span.members);
+  const [cutOff, replaced] = ["partition", "replace"].map(hitBy);
   const troubles = members.flatMap((state, index) => {
     const name = `m${index + 1}`;
-    if (state === "down") return [`${name} is down`];
+    if (state === "down") return [`${name} is down${replaced.includes(name) ? " to change its release" : ""}`];
     if (partitioned.includes(index) && cutOff.includes(name)) return [`${name} is cut off`];
     return state === "unresponsive" ? [`${name} does not respond`] : [];
   });
@@ -76,6 +77,7 @@ function legendOf(spans) {
   const kinds = [...new Set(spans.map(({ kind }) => kind))];
   const inWords = (kind) => {
     if (kind === "lose_responses") return "responses get lost";
+    if (kind === "replace") return "a member changes its release";
     const hit = new Set(spans.filter((span) => span.kind === kind).flatMap(({ members }) => members));
     return hit.size > 0 && EFFECTS[kind] ? `${listed([...hit].sort())} ${EFFECTS[kind]}` : kind.replaceAll("_", " ");
   };
