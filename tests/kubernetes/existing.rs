@@ -68,7 +68,7 @@ fn it_is_found_by_its_labels_and_loses_a_pod_only_where_that_is_allowed() {
     assert_eq!(uid(), first);
 
     namespace.grant("ticketcd-delete-pod");
-    namespace.start("run", &allowed, &kill).end().assert(0, "killed m1");
+    namespace.start("run", &allowed, &kill).end().assert(0, "killed the leader m1");
     assert_ne!(uid(), first);
     namespace.await_nothing_left();
 }

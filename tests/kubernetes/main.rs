@@ -62,7 +62,7 @@ fn create_volumes(namespace: &Namespace, class: &str, count: usize) {
 fn quickstart_passes_with_its_faults_and_leaves_nothing() {
     let namespace = Namespace::new("quickstart");
     let ended = namespace.start_in_pods("run", "run quickstart", &[]).end();
-    ended.assert(0, "was the leader");
+    ended.assert(0, "fault 1: killed the leader");
     let context = "Kubernetes context several-nodes (https://10.87.0.1:6443), namespace quickstart";
     assert!(ended.printed.starts_with(context), "{}", ended.printed);
     assert_eq!(
