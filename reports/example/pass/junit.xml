@@ -7,7 +7,7 @@
             <property name="etcd" value="3.7.5"/>
             <property name="members" value="3"/>
             <property name="ticketcd" value="0.1.0"/>
-            <property name="scenario_sha256" value="dd59e57987937259b17eefcb0ca5a5c1cb28e615abdb101aa7f49632f64ccb29"/>
+            <property name="scenario_sha256" value="a437413bbfe8a0abfa11baede8fa99400059b867ccee366d9f9160b38ed24967"/>
         </properties>
         <testcase name="example-pass" classname="run" time="0.000"/>
         <testcase name="divergence" classname="check" time="0.000"/>
