@@ -153,8 +153,8 @@ mod alone {
         assert!((6..=buyers_for_last_five as u64).contains(&counted("buyers")), "{} of {buyers_for_last_five}", counted("buyers"));
         output.expect_unwrapped(&format!("{} buyers raced for the last five seats", count(counted("buyers"))));
         output
-            .expect_unwrapped("ticketcd delayed purchases by up to ")
-            .expect_unwrapped(&format!("Resent {} transactions, because no response had come", count(resent as u64)));
+            .expect_unwrapped("ticketcd held purchases up to ")
+            .expect_unwrapped(&format!("buyers resent {} transactions", count(resent as u64)));
         output.expect_unwrapped("leader pause, full restart or power loss.");
         assert_eq!(find_check(&result, "raft")["verdict"], "pass");
 

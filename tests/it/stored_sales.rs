@@ -62,10 +62,7 @@ fn writes_between_two_faults_separate_their_outages() {
 
 #[test]
 fn the_hold_for_a_fault_is_not_the_outage_of_the_fault_before_it() {
-    assert_says(
-        &summary("hold-between-faults", 0),
-        &["delayed purchases by up to 1.2 s to time fault 2", "1 kill follower m3 42 1 113 ms"],
-    );
+    assert_says(&summary("hold-between-faults", 0), &["held purchases up to 1.2 s for fault 2", "1 kill follower m3 42 1 113 ms"]);
 }
 
 #[test]

@@ -76,7 +76,9 @@ pub(crate) fn fault_table(result: &RunResult, shown: FaultColumns) -> Table {
     let mut table = Table::new(&headings);
     for (number, fault) in listed {
         let figures = columns.clone().map(|(.., cell)| cell(fault).unwrap_or_else(|| "–".to_owned()));
-        table.row("", String::new(), [format!("{number} {}", fault_name(fault))].into_iter().chain(figures));
+        // Without its brackets, `partition minority m3, m5` leaves room for the headings on one line.
+        let name = fault_name(fault).replace(['(', ')'], "");
+        table.row("", String::new(), [format!("{number} {name}")].into_iter().chain(figures));
     }
     let failed_in = |faults: &[(usize, &FaultResult)]| faults.iter().filter_map(|(_, fault)| fault.failed_operations).sum::<u64>();
     let in_any: u64 = result.faults.iter().filter_map(|fault| fault.failed_operations).sum();

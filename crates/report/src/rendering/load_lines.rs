@@ -82,8 +82,7 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Throughput", speed.into_iter().chain(keys).chain(grants).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
         lines.push((AFTERWARDS, Vec::from_iter(afterwards.filter(|_| last_orders.is_none()))));
-        lines.push(("Held back", Vec::from_iter(held_back(result))));
-        lines.push(("Resent", Vec::from_iter(resent(result).map(|resent| resent + ", because no response had come"))));
+        lines.push(("Delays", Vec::from_iter(delays(result, is_short))));
         lines.push(("Background", Vec::from_iter(load.background.map(|background| background.sentence()))));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty() && !is_short))));
         lines.push(("Conflicts", Vec::from_iter(sale::conflicts(result))));
@@ -236,7 +235,7 @@ fn tickets(result: &RunResult) -> Option<String> {
     Some([format!("{sold}{net}{warm_up}")].into_iter().chain(unconfirmed).chain(ending).chain(race).join("; "))
 }
 
-/// `412 of 9,000 ticket types sold out, 131 of them during a fault`; none if no type sold out.
+/// `412 of 9,000 ticket types sold out, 131 during a fault`; none if no type sold out.
 pub(crate) fn sold_out(result: &RunResult) -> Option<String> {
     let tickets = result.tickets.as_ref()?;
     if (tickets.types, tickets.types_sold_out) == (1, 1) {
@@ -251,7 +250,7 @@ pub(crate) fn sold_out(result: &RunResult) -> Option<String> {
     let in_faults = match tickets.types_sold_out_in_faults {
         0 => String::new(),
         types if types == tickets.types_sold_out => " during a fault".to_owned(),
-        types => format!(", {} of them during a fault", count(types)),
+        types => format!(", {} during a fault", count(types)),
     };
     (tickets.types_sold_out > 0)
         .then(|| format!("{} of {} sold out{in_faults}", count(tickets.types_sold_out), counted(tickets.types, "ticket type")))
@@ -379,10 +378,14 @@ fn duration(length_seconds: f64) -> String {
     if length_seconds < 1.0 { milliseconds(length_seconds * 1e3) } else { seconds(length_seconds) }
 }
 
-/// The longest time that purchases waited for a fault. It counts in the latency.
-fn held_back(result: &RunResult) -> Option<String> {
-    let (fault, held) = longest_hold(result)?;
-    Some(format!("ticketcd delayed purchases by up to {} to time fault {fault} (part of the latency)", milliseconds(held * 1e3)))
+/// What the latencies include apart from etcd's own time.
+fn delays(result: &RunResult, is_short: bool) -> Option<String> {
+    let held =
+        longest_hold(result).map(|(fault, held)| format!("ticketcd held purchases up to {} for fault {fault}", milliseconds(held * 1e3)));
+    // Where orders failed, nobody will think that every request got a response, so a short summary needs no line to say so.
+    let has_room = !is_short || held.is_some() || result.load.all_failed() == 0;
+    let resent = resent(result).filter(|_| has_room).map(|resent| format!("buyers resent {resent}"));
+    held.into_iter().chain(resent).reduce(|held, resent| format!("{held}; {resent}"))
 }
 
 /// The number of the fault for which purchases were held longest, and that time in seconds.

@@ -566,7 +566,7 @@ impl<'run> Summary<'run> {
         let is_alone = self.omits_fault_table();
         let mut lines = Vec::new();
         for (number, fault) in listed_faults(self.result) {
-            // The line `Held back` has the longest hold.
+            // The line `Delays` has the longest hold.
             let is_in_table = |remark: &str| fault.sale_point.as_deref() == Some(remark) && is_timed_by_sales(self.result);
             for remark in fault.remarks().filter(|remark| !is_in_table(remark) && !self.repeats_verdict(remark)) {
                 let text = if is_alone { format!("{} was not injected: {remark}", fault_name(fault)) } else { remark.to_owned() };
