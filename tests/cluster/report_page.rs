@@ -47,7 +47,7 @@ fn the_chart_and_the_junit_file_of_an_oversell_have_the_figures_of_the_check() {
     let (excess, sold, stock) = (&oversold.unwrap()["worst"]["severity"], &result["tickets"]["sold"], &result["tickets"]["stock"]);
     for (file, part) in [
         ("report.html", format!("oversold by {excess} tickets")),
-        ("report.html", format!("The whole shop sold {sold} of {stock} tickets.")),
+        ("report.html", format!("{sold} tickets were sold, but only {stock} exist.")),
         ("junit.xml", format!("message=\"{sold} tickets were sold, but only {stock} exist.")),
     ] {
         assert!(fs::read_to_string(run.join(file)).unwrap().contains(&part), "{part} is not in {file}");
