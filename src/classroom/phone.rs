@@ -66,7 +66,7 @@ pub(super) struct Phone {
     pub(super) address: Option<IpAddr>,
     /// The seats that it has ordered in this round, in order.
     pub(super) taps: Vec<(u32, Told)>,
-    /// Whether it has been told that the lesson is over.
+    /// Whether this phone has received the message that the lesson is over.
     pub(super) has_seen_end: bool,
     /// When the current second of requests began, and how many it has had.
     requests: (Instant, u32),

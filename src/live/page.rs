@@ -48,7 +48,7 @@ pub struct Page {
     url: String,
     state: Arc<Mutex<PageState>>,
     pub(super) over: CancellationToken,
-    /// Set if the page is that of a lesson.
+    /// Set if the page shows a lesson.
     pub(super) slides: Option<Slides>,
     /// Set if a class buys the seats.
     pub(super) entrance: Option<Arc<Entrance>>,
@@ -234,7 +234,7 @@ impl Page {
 
     /// The picture as JSON, for a browser that has this name.
     pub(super) fn show(&self, viewer: Option<&str>) -> String {
-        // This is read first, so that the page never hears of a later stage than that of the run which it is shown.
+        // Read the lesson's stage first. Otherwise the page could learn that the lesson has concluded before it has the outcome.
         let lesson = self.slides.as_ref().map(Slides::view);
         let mut state = self.state.lock();
         state.viewers.retain(|_, asked| asked.elapsed() < GONE_AFTER);

@@ -189,7 +189,7 @@ fn for_class(result: &RunResult, scenario: &Scenario) -> RunResult {
     for table in groups.filter_map(|group| group.first.table.as_mut()) {
         let Some(start) = table.caption.find(SCOPE) else { continue };
         table.caption.truncate(start);
-        // The table's stock would otherwise seem to contradict that of the whole shop.
+        // This explains why the stock in the table is smaller than the shop's total.
         if scenario.dataset.all_types() > 1 {
             table.caption.push_str(" This is one of several ticket types in the shop.");
         }

@@ -378,11 +378,11 @@ fn duration(length_seconds: f64) -> String {
     if length_seconds < 1.0 { milliseconds(length_seconds * 1e3) } else { seconds(length_seconds) }
 }
 
-/// What the latencies include apart from etcd's own time.
+/// The longest hold for a fault, and the transactions that buyers resent. Both add to the latency.
 fn delays(result: &RunResult, is_short: bool) -> Option<String> {
     let held =
         longest_hold(result).map(|(fault, held)| format!("ticketcd held purchases up to {} for fault {fault}", milliseconds(held * 1e3)));
-    // Where orders failed, nobody will think that every request got a response, so a short summary needs no line to say so.
+    // If operations failed, the summary already shows the trouble, so a short one doesn't spend a line on the retries alone.
     let has_room = !is_short || held.is_some() || result.load.all_failed() == 0;
     let resent = resent(result).filter(|_| has_room).map(|resent| format!("buyers resent {resent}"));
     held.into_iter().chain(resent).reduce(|held, resent| format!("{held}; {resent}"))
@@ -438,7 +438,7 @@ fn latency(result: &RunResult, is_short: bool) -> Vec<String> {
     let left_out = match result.sources().api {
         Some(_) if has_errors && line.unmeasured.sold_out > 0 => Some("errors and refusals are left out".to_owned()),
         Some(_) if has_errors => Some("errors and declined orders are left out".to_owned()),
-        // The count of errors alone would seem to contradict that of the failed operations.
+        // Mention the timeouts too, so that the two counts add up to the failed operations.
         None if has_errors && line.unmeasured.timed_out > 0 && line.unmeasured.declined == 0 => {
             let timeouts = counted(line.unmeasured.timed_out, "timeout");
             let refusals = if line.unmeasured.sold_out > 0 { " or sold-out responses" } else { "" };

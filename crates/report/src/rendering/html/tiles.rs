@@ -171,7 +171,7 @@ fn errors(result: &RunResult) -> Option<Tile> {
         0 => String::new(),
         later => format!("; {} failed afterwards", count(later)),
     };
-    // An order that succeeds at the second attempt is no error, but a rate of zero must not hide it.
+    // The error rate doesn't count orders that succeeded after a retry, so the tile mentions the retries.
     let resent = load_lines::resent(result).map(|resent| format!("; {resent} resent")).unwrap_or_default();
     let remark = format!("{} of {}{in_sale} failed{cause}{more}{later}{resent}", count(failed), counted(ended, "operation"));
     let tile =
