@@ -40,7 +40,8 @@ pub(super) struct Args {
     /// Exit with 0 only if the candidate passed and no metric regressed. With a value, such as --gate=5%, a metric may get that much worse
     #[arg(long, value_name = "PERCENT", num_args = 0..=1, require_equals = true, default_missing_value = "0%", value_parser = percentage)]
     gate: Option<f64>,
-    /// Limit the gate to these metrics, separated by commas. An example is purchase.response.p99, and --verbose lists all names
+    /// Limit the gate to these metrics, separated by commas. An example is purchase.response.p99, and --verbose lists all names.
+    /// The gate always judges the share of failed operations too
     #[arg(long, value_name = "NAME", requires = "gate", value_delimiter = ',', value_parser = metric_name)]
     metric: Vec<String>,
     /// Also write the gate's decision as JUnit XML

@@ -1,7 +1,7 @@
 //! The decision of `compare --gate`: whether a candidate passes, fails, or cannot be judged.
 //!
-//! Each run and each gated metric gets a check. One failed check fails the gate. A pass needs at least one judged metric and no
-//! undecided check.
+//! Each run, each gated metric and the share of failed operations get a check. One failed check fails the gate. A pass needs
+//! at least one judged metric and no undecided check.
 //!
 //! An interval can only fail a metric. It plays no part in a pass, because a slow run widens it, and must not help the candidate by that.
 
@@ -27,6 +27,9 @@ use crate::measuring::settling::SteadyState;
 /// A kind of operation that the baseline's runs made less often than this may be missing from a candidate's run by chance.
 const OPERATIONS_MIN: u64 = 10;
 
+/// However few operations the baseline failed, the candidate's share of failures may be this much higher.
+const FAILED_SHARE_SLACK: f64 = 0.01;
+
 /// What a gate demands of a candidate.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct GateRule {
@@ -34,6 +37,14 @@ pub struct GateRule {
     pub threshold: f64,
     /// The names of the gated metrics. If there are none, every metric is gated.
     pub metrics: Vec<String>,
+}
+
+impl GateRule {
+    /// By how much the share of failed operations may grow from that of the baseline. A threshold that was chosen for a latency, such as
+    /// 40%, would let a candidate fail that share of its operations, so it applies to the baseline's failures instead.
+    pub(crate) fn failed_share_threshold(&self, baseline: f64) -> f64 {
+        (self.threshold * baseline).max(FAILED_SHARE_SLACK).min(self.threshold)
+    }
 }
 
 /// What a gate decided, and why.
@@ -86,6 +97,8 @@ pub enum GateSubject {
     Baseline,
     /// A metric.
     Metric,
+    /// The share of failed operations, which every gate judges, because a latency leaves them out.
+    Failures,
 }
 
 /// The reason for a check's outcome.
@@ -154,6 +167,7 @@ pub(super) fn decide(
         checks.extend(candidate.first().map(undecided));
     } else if is_forced || comparison.mismatches.is_empty() {
         checks.extend(check_metrics(rule, comparison, measures, baseline, candidate));
+        checks.extend(check_failures(rule, comparison, measures, baseline, candidate));
     }
     let is_violation =
         |check: &GateCheck| check.subject == GateSubject::Candidate && check.reason == GateReason::Verdict(RunVerdict::Violation);
@@ -210,7 +224,7 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure],
         required.extend(vanished(comparison, baseline, candidate));
         // The first line reports one check, which should be the largest change.
         let largest_first = comparison.metrics.iter().sorted_by(|one, other| other.change.abs().total_cmp(&one.change.abs()));
-        others.extend(largest_first.map(|change| &change.metric));
+        others.extend(largest_first.filter(|change| change.of() != Some(Metric::FailedShare)).map(|change| &change.metric));
     }
     let check = |name: &String| {
         let (metric, is_required) = (metric_of(name), required.contains(name));
@@ -238,6 +252,31 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure],
         checks.iter_mut().for_each(|check| check.outcome = Some(GateOutcome::Undecided));
     }
     checks
+}
+
+/// Judges the share of failed operations, unless the user has named it, and so has chosen its threshold.
+fn check_failures(rule: &GateRule, comparison: &Comparison, measures: &[Measure], baseline: &Side, candidate: &Side) -> Option<GateCheck> {
+    let name = Metric::FailedShare.to_string();
+    // A search overloads the cluster on purpose, and its capacity counts only the operations that succeeded.
+    let is_search = baseline.iter().chain(candidate).any(|run| run.result.capacity.is_some());
+    if is_search || rule.metrics.contains(&name) {
+        return None;
+    }
+    let undecided = Some(GateOutcome::Undecided);
+    let (outcome, reason) = match comparison.change(&name) {
+        Some(change) => {
+            let rule = GateRule { threshold: rule.failed_share_threshold(change.baseline), metrics: Vec::new() };
+            let measure = measures.iter().find(|measure| measure.metric == Metric::FailedShare);
+            let worsening = measure.and_then(|measure| Worsening::of(measure.metric, measure.of_runs()));
+            match change.regressed_by(rule.threshold) {
+                true => (Some(GateOutcome::Failed), GateReason::Regressed),
+                false => judge(change, &rule, false, worsening.is_some_and(|worsening| is_suspect(worsening, &rule))),
+            }
+        }
+        None if candidate.iter().any(|run| run.result.load.failed_share.is_none()) => (undecided, GateReason::NotInCandidate),
+        None => (undecided, GateReason::NotInBaseline),
+    };
+    Some(GateCheck { subject: GateSubject::Failures, name, outcome, reason })
 }
 
 /// The metrics that every baseline run has and a candidate run lacks, if both sides had the same load. Losing a figure must not be a way

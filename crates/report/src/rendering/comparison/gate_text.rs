@@ -27,7 +27,7 @@ pub(super) fn summary(gate: &Gate, comparison: &Comparison) -> String {
                 false => list(checks.iter().map(|check| &check.name), conjunction),
             };
             let confirmed = if judged.iter().any(|check| check.reason == GateReason::Unconfirmed) { "confirmed " } else { "" };
-            let beyond = if gate.rule.threshold > 0.0 { format!(" beyond {}", threshold(gate)) } else { String::new() };
+            let beyond = if gate.rule.threshold > 0.0 { format!(" beyond {}", percentage(gate.rule.threshold)) } else { String::new() };
             let skipped = if skipped.is_empty() { String::new() } else { format!("; {} could not be judged", names(&skipped, "and")) };
             format!("Gate passed: no {confirmed}regression{beyond} in {}{skipped}.", names(&judged, "or"))
         }
@@ -38,22 +38,30 @@ fn metrics(gate: &Gate) -> impl Iterator<Item = &GateCheck> {
     gate.checks.iter().filter(|check| check.subject == GateSubject::Metric)
 }
 
-/// The threshold with the digits that the user gave it.
-fn threshold(gate: &Gate) -> String {
-    format!("{}%", (gate.rule.threshold * 1e8).round() / 1e6)
+/// A threshold with the digits that the user gave it.
+fn percentage(threshold: f64) -> String {
+    format!("{}%", (threshold * 1e8).round() / 1e6)
+}
+
+fn threshold(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
+    match comparison.change(&check.name).filter(|_| check.subject == GateSubject::Failures) {
+        Some(change) => format!("{:.1} percentage points", 100.0 * gate.rule.failed_share_threshold(change.baseline)),
+        None => percentage(gate.rule.threshold),
+    }
 }
 
 fn subject(check: &GateCheck) -> &'static str {
     match check.subject {
         GateSubject::Candidate => "candidate",
         GateSubject::Baseline => "baseline",
-        GateSubject::Metric => "metric",
+        GateSubject::Metric | GateSubject::Failures => "metric",
     }
 }
 
 /// What a check found, without a full stop.
 fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
-    let (name, threshold) = (&check.name, threshold(gate));
+    let name = &check.name;
+    let threshold = threshold(check, gate, comparison);
     let run = format!("the {} run {name}", subject(check));
     let went = comparison.change(name).map_or_else(String::new, |change| {
         let [before, after] = figures(change);
@@ -106,7 +114,8 @@ pub(super) fn blocks(gate: &Gate, comparison: &Comparison, warnings: Vec<String>
         blocks.push(Block::Answer { headline: gate.summary.clone(), tone: shown(Some(gate.outcome)).1, sentences });
     }
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#confidence interval", "!gate"]);
-    for check in metrics(gate).filter(|check| !gate.rule.metrics.is_empty() || !is_plain(check)) {
+    let failures = gate.checks.iter().filter(|check| check.subject == GateSubject::Failures);
+    for check in metrics(gate).chain(failures).filter(|check| !gate.rule.metrics.is_empty() || !is_plain(check)) {
         let (Outcome(outcome, tone), change) = (shown(check.outcome), comparison.change(&check.name));
         let [before, after] = change.map_or_else(|| ["-"; 2].map(str::to_owned), figures);
         let interval = change.map_or_else(|| "-".to_owned(), |change| interval(change, comparison));

@@ -51,6 +51,7 @@ impl Made {
             ..describe(RunInfo::default())
         };
         result.load.seconds = SECONDS as f64;
+        result.load.failed_share = Some(0.0);
         Self { milliseconds: 5, scenario: "[load]\nbuyers = 10\n", result }
     }
 

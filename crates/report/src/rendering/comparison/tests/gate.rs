@@ -168,6 +168,27 @@ fn failing_fast_does_not_earn_a_pass() {
 }
 
 #[test]
+fn failed_operations_are_judged_whatever_metric_is_named() {
+    let failing = |number, percent: u64| {
+        changed(number, |result| {
+            result.load.failed_share = Some(percent as f64 / 100.0);
+            for second in &mut result.series {
+                second.achieved = 100 - percent;
+                second.failed = Some(percent);
+            }
+        })
+    };
+    let side = |first: u64, percent| [0, 1, 2].map(|run| failing(first + run, percent));
+    // The threshold of 10% is for the latency. It allows no more failures than a tenth of the baseline's, or one percentage point.
+    expect(gated(&side(0, 0), &side(10, 5), &[P99], false), 3, "failed_share went from 0% to 5");
+    expect(gated(&side(0, 0), &side(10, 5), &[], false), 3, "beyond the threshold of 1.0 percentage points");
+    expect(gated(&side(0, 40), &side(10, 43), &[P99], false), 0, "no regression");
+    expect(gated(&side(0, 40), &side(10, 45), &[P99], false), 3, "beyond the threshold of 4.0 percentage points");
+    expect(gated(&side(0, 0), &side(10, 5), &[P99, "failed_share"], false), 0, "no regression");
+    expect(gated(&side(0, 0)[..1], &side(10, 5)[..1], &[P99], false), 2, "failed_share");
+}
+
+#[test]
 fn searches_pass_only_by_their_capacity() {
     let side = |first: u64, per_second, is_open| [0, 1, 2].map(|run| with_memory(searched(first + run, per_second, is_open), 30.0));
     let baseline = side(0, 1_000.0, false);
