@@ -27,9 +27,9 @@ fn stopped_early(setting: &str, code: i32, text: &str) -> serde_json::Value {
 }
 
 #[test]
-fn a_run_of_a_week_passes_with_all_its_checks_when_its_disk_fills_up() {
+fn a_run_of_a_week_is_unknown_but_has_all_its_checks_when_its_disk_fills_up() {
     require(Prerequisite::MountNamespace);
-    let result = stopped_early("cluster.check_availability=true", 0, "pass, stopped early");
+    let result = stopped_early("cluster.check_availability=true", 2, "unknown, stopped early");
     assert_eq!(result["stopped_early"], true);
     assert!(result["notes"].to_string().contains("The load was stopped early, because only"));
     assert!(result["checks"].as_array().unwrap().iter().any(|check| check["name"] == "availability" && check["verdict"] == "pass"));

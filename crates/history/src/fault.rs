@@ -32,6 +32,9 @@ pub enum FaultStage {
         due: Nanos,
         /// Whether etcd promises to survive it.
         survivable: bool,
+        /// Whether the run may pass without its effect. Earlier versions recorded this only in the assessment.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        miss: Option<Miss>,
     },
     /// It was not injected: the run is invalid unless it was interrupted.
     NotInjected(NotInjected),
@@ -48,7 +51,8 @@ pub enum FaultStage {
 }
 
 recorded!(enum FaultStage {
-    0 => Planned { kind, target, due, survivable }, 1 => NotInjected(value), 2 => Injected { members, actions; leader }, 3 => Effect(value),
+    0 => Planned { kind, target, due, survivable; miss }, 1 => NotInjected(value), 2 => Injected { members, actions; leader },
+    3 => Effect(value),
     4 => Healed { actions, recovered_after }, 5 => NotRecovered { actions, reason }, 6 => Assessed(value),
 });
 

@@ -31,6 +31,9 @@ const SHED_SHARE_MAX: f64 = 0.5;
 /// A run in which more than this share of the undisturbed operations failed shows little about its load.
 const FAILED_SHARE_MAX: f64 = 0.5;
 
+/// The same for errors alone. A timeout still counts towards the latencies, but an error is left out, and so flatters them.
+const ERROR_SHARE_MAX: f64 = 0.25;
+
 /// How many reasons for inconclusive checks are given in full. A truncated history leaves about twenty checks without evidence.
 const INCONCLUSIVE_MAX: usize = 3;
 
@@ -155,8 +158,8 @@ impl<'run> Case<'run> {
         if facts.checks.is_empty() {
             reasons.push(Statement::NoCheckRan);
         }
-        // A waived bug that crashed a member or made members differ explains why faults were not tested, and so does a stalled sale.
-        if cut_short_by(facts.known).is_none() && !self.has_stalled() {
+        // A stalled sale explains why faults were not tested.
+        if !self.has_stalled() {
             // The faults after the first untested one share its cause.
             reasons.extend(not_tested(&self.faults, RunVerdict::Unknown).next());
         }
@@ -165,6 +168,11 @@ impl<'run> Case<'run> {
         let further_checks = inconclusive.iter().skip(INCONCLUSIVE_MAX).flatten().map(|finding| finding.name.as_str()).collect_vec();
         if !further_checks.is_empty() {
             reasons.push(Statement::MoreInconclusive(further_checks));
+        }
+        if reasons.is_empty() {
+            // Whatever else the account lists as not tested, the run must not pass.
+            let untested = self.other_requests.iter().chain(&self.faults).filter(|entry| entry.verdict().is_some());
+            reasons.extend(untested.filter(|_| !self.statistics.interrupted).find_map(|entry| statement(entry)));
         }
         if !reasons.is_empty() {
             reasons.extend(missed_objectives(facts).map(Statement::MissedAnyway));
@@ -189,8 +197,8 @@ impl<'run> Case<'run> {
         if cut_short_by(self.facts.known).is_some_and(|bug| bug.follow_on == Some(FollowOnFailures::MemberDown)) {
             return reasons;
         }
-        if let Some(most_failed) = most_failed(self.statistics, load) {
-            reasons.push(most_failed);
+        if let Some(many_failed) = many_failed(self.statistics, load) {
+            reasons.push(many_failed);
         } else if !nothing_sold {
             reasons.extend(nothing_succeeded(load));
         }
@@ -208,8 +216,12 @@ fn missed_objectives(facts: RunFacts<'_>) -> impl Iterator<Item = &ObjectiveResu
 
 /// A reason for each request that was not tested and therefore leads to this verdict.
 fn not_tested<'run>(entries: &[&'run Entry<'run>], verdict: RunVerdict) -> impl Iterator<Item = Statement<'run>> {
-    let leading_to_it = entries.iter().filter(move |entry| entry.verdict() == Some(verdict));
-    leading_to_it.filter_map(|entry| Some(Statement::NotTested(&entry.subject, entry.gap()?)))
+    let leading_to_it = entries.iter().filter(move |entry| entry.verdict() == Some(verdict) && !entry.is_symptom());
+    leading_to_it.filter_map(|entry| statement(entry))
+}
+
+fn statement<'run>(entry: &'run Entry<'run>) -> Option<Statement<'run>> {
+    Some(Statement::NotTested(&entry.subject, entry.gap()?))
 }
 
 /// A copy of the findings in which each group of anomalies says whether it counts against the run.
@@ -310,8 +322,8 @@ fn nothing_succeeded(load: &LoadResult) -> Option<Statement<'_>> {
     has_no_rate.then_some(Statement::NothingSucceeded(load))
 }
 
-/// Where most operations fail and no fault explains it, the checks cover only the few that succeeded.
-fn most_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<Statement<'run>> {
+/// Where many operations fail and no fault explains it, the checks and the latencies cover only the rest.
+fn many_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<Statement<'run>> {
     // This spares a healthy run a pass over its operations.
     if load.failed_operations == Some(0) {
         return None;
@@ -319,7 +331,8 @@ fn most_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<
     let undisturbed = statistics.undisturbed();
     let all = undisturbed.ended();
     let failed = undisturbed.failed();
-    (failed as f64 > FAILED_SHARE_MAX * all as f64).then_some(Statement::MostFailed { failed, all, load })
+    let is_too_many = failed as f64 > FAILED_SHARE_MAX * all as f64 || undisturbed.errors as f64 > ERROR_SHARE_MAX * all as f64;
+    is_too_many.then_some(Statement::ManyFailed { failed, all, load })
 }
 
 /// The difference between the expected and the actual verdict, if there is one.
@@ -412,15 +425,16 @@ mod tests {
     fn interrupted_precedes_invalid_precedes_unknown() {
         assert_eq!(decided(&[finding("a", Verdict::Unknown)], &ended(true)).exit_code, 130);
         assert_eq!(decided(&[finding("a", Verdict::Unknown)], &ended(false)).exit_code, 4);
-        assert_eq!(decided(&[finding("a", Verdict::Unknown)], &Statistics::default()).exit_code, 2);
-        assert_eq!(decided(&[], &Statistics::default()).exit_code, 2);
-        assert_eq!(decided(&[finding("a", Verdict::Pass)], &Statistics::default()).exit_code, 0);
+        assert_eq!(decided(&[finding("a", Verdict::Unknown)], &sale()).exit_code, 2);
+        assert_eq!(decided(&[], &sale()).exit_code, 2);
+        assert_eq!(decided(&[finding("a", Verdict::Pass)], &sale()).exit_code, 0);
+        assert_eq!(decided(&[finding("a", Verdict::Pass)], &Statistics::default()).exit_code, 2, "the load never began");
     }
 
     #[test]
     fn unknown_precedes_a_missed_objective_precedes_a_pass() {
         use ObjectiveOutcome::{Met, Missed, Unknown};
-        let (pass, statistics) = ([finding("a", Verdict::Pass)], Statistics::default());
+        let (pass, statistics) = ([finding("a", Verdict::Pass)], sale());
         let decided = |outcomes: &[ObjectiveOutcome], scenario_missing| {
             let objectives: Vec<_> = outcomes.iter().map(|outcome| objective(*outcome)).collect();
             decide(&result(&pass, &objectives, &[]), &statistics, false, None, scenario_missing)
@@ -437,14 +451,14 @@ mod tests {
     #[test]
     fn many_checks_without_evidence_do_not_hide_the_reason_that_says_what_to_change() {
         let findings = ["a", "b", "c", "d", "e"].map(|name| finding(name, Verdict::Unknown));
-        let reasons = decide(&result(&findings, &[], &[]), &Statistics::default(), true, None, None).reasons;
+        let reasons = decide(&result(&findings, &[], &[]), &load_of(OrderOutcome::Conflict), true, None, None).reasons;
         assert!(reasons[3].starts_with("Nothing was sold"), "{reasons:?}");
         assert_eq!(reasons[4..], ["These checks are inconclusive too: d, e."]);
     }
 
     #[test]
     fn what_the_record_lacks_comes_before_its_consequences() {
-        let statistics = Statistics::default();
+        let statistics = sale();
         let decided = |verdict| {
             let findings = [finding("a", verdict)];
             let record_lacks = Some("7 bytes are gone");
@@ -454,6 +468,10 @@ mod tests {
         assert_eq!(decided(Verdict::Violation).reasons, ["The check `a` found a violation."]);
         let pass = decided(Verdict::Pass);
         assert_eq!((pass.exit_code, pass.reasons), (2, vec!["7 bytes are gone.".to_owned()]), "what is missing may speak against it");
+    }
+
+    fn sale() -> Statistics {
+        load_of(OrderOutcome::Sold { revision: 3 })
     }
 
     /// A counted load in which an order was placed and ended so.
@@ -507,7 +525,7 @@ mod tests {
         let decided = |state, verdict| {
             let found = Finding { name: "a".to_owned(), verdict, ..crate::testing::found_by_ledger("lost_order", "It is lost.") };
             let findings = [found, finding("b", Verdict::Pass)];
-            let statistics = Statistics::default();
+            let statistics = sale();
             decide(&result(&findings, &[], &[waiver(state)]), &statistics, false, None, None)
         };
         assert_eq!(decided(WaiverState::Waived, Verdict::Violation).exit_code, 0);
@@ -521,7 +539,7 @@ mod tests {
     fn a_waived_bug_explains_only_the_lack_of_evidence_that_it_can_cause() {
         let known = [WaiverResult { issue: "etcd#18667".to_owned(), check: "any".to_owned(), ..waiver(WaiverState::Waived) }];
         let exit_code = |finding: Finding, objectives: &[ObjectiveResult]| {
-            decide(&result(&[finding], objectives, &known), &Statistics::default(), false, None, None).exit_code
+            decide(&result(&[finding], objectives, &known), &sale(), false, None, None).exit_code
         };
         assert_eq!(exit_code(finding("ledger", Verdict::Unknown), &[]), 0);
         assert_eq!(exit_code(finding("raft", Verdict::Unknown), &[]), 2);
@@ -533,7 +551,7 @@ mod tests {
 
     #[test]
     fn a_reason_says_what_happened_before_it_names_the_check() {
-        let reasons = decided(&[crate::testing::found_by_ledger("lost_order", "It is lost.")], &Statistics::default()).reasons;
+        let reasons = decided(&[crate::testing::found_by_ledger("lost_order", "It is lost.")], &sale()).reasons;
         assert_eq!(reasons[0], "1 confirmed order was lost.");
         assert!(reasons[1].ends_with(". This happened once (ledger: lost_order).") && reasons[1].contains("acknowledged"), "{reasons:?}");
     }
@@ -550,6 +568,20 @@ mod tests {
         assert_eq!(other.as_deref(), Some("expected violation:ledger, got violation (oversell)"));
         let other = shown("violation:real time", RunVerdict::ObjectiveMissed);
         assert_eq!(other.as_deref(), Some("expected violation:real_time, got objective_missed"));
+    }
+
+    #[test]
+    fn a_run_with_more_than_a_quarter_of_errors_without_a_fault_is_no_pass() {
+        let exit_code = |errors: u32| {
+            let mut statistics = sale();
+            for worker in 2..13 {
+                let responded = worker >= 2 + errors;
+                let query = QueryClosed { worker, purpose: Purpose::Search, due: 13, sent: 13, done: 14, responded };
+                statistics.observe(&Event::QueryClosed(query));
+            }
+            decided(&[finding("authorship", Verdict::Pass)], &statistics).exit_code
+        };
+        assert_eq!([exit_code(3), exit_code(4)], [0, 2], "of 12 operations");
     }
 
     #[test]

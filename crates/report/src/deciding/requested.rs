@@ -26,8 +26,7 @@ pub enum RequestStatus {
     Tested,
     /// It was not tested, and a flag or the scenario allowed that.
     Skipped,
-    /// It was not tested. For a fault or an objective, the run then does not pass, unless the fault came after the sale and another one
-    /// met it. If the load was cut short, the run is marked as stopped early.
+    /// It was not tested. The run then does not exit with 0.
     NotTested,
 }
 

@@ -194,8 +194,13 @@ mod tests {
         let pause = || crate::testing::done_to(1, ProcessOperation::Pause);
         let sample = |second, status| Event::Sample(MemberSample { member: MemberIndex(1), at: second * SECOND, status, took: 0 });
         let exited = MemberChange::Exited { exit: ProcessExit::Code(2), expected: false };
-        let slow =
-            FaultStage::Planned { kind: FaultKind::SlowCpu, target: FaultTarget::Members(TargetRole::Any), due: 0, survivable: true };
+        let slow = FaultStage::Planned {
+            kind: FaultKind::SlowCpu,
+            target: FaultTarget::Members(TargetRole::Any),
+            due: 0,
+            survivable: true,
+            miss: None,
+        };
         let events = [
             fault(2, 0, slow),
             fault(0, 11, injected(cut(&[(0, 1), (0, 2)]))),

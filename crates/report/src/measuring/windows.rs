@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::period::{Period, When};
 use ticketcd_history::event::{Event, FaultStage, MemberChange, MemberEvent, Phase, RateStep};
 use ticketcd_history::fault::{
-    Assessment, DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, Link, LinkChange, MaintenanceStep, NotInjected, TargetRole,
+    Assessment, DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, Link, LinkChange, MaintenanceStep, Miss, NotInjected,
+    TargetRole,
 };
 use ticketcd_history::names::FaultKind;
 use ticketcd_history::program::Instance;
@@ -198,6 +199,8 @@ pub struct FaultHistory {
     pub missed_sale: bool,
     /// Whether it was not injected because it could have cost an existing cluster its quorum.
     pub risked_quorum: bool,
+    /// Whether the run may pass without its effect. In older histories, this is `None` unless the fault was assessed.
+    pub(crate) miss: Option<Miss>,
     /// `None` until it is healed, and in older histories.
     pub assessment: Option<Assessment>,
 }
@@ -508,7 +511,8 @@ impl FaultHistory {
         let described = &mut self.described;
         let mut add_event = |text: &str| described.events.push(FaultEventResult { at_seconds, text: text.to_owned() });
         match stage {
-            FaultStage::Planned { kind, target, .. } => {
+            FaultStage::Planned { kind, target, miss, .. } => {
+                self.miss = *miss;
                 described.kind.clone_from(kind);
                 (described.target, described.aim) = (target.in_words(), Some(aim(target, &[])));
                 self.target = Some(target.clone());

@@ -244,7 +244,7 @@ impl Injector {
         let timetable_over = CancellationToken::new();
         let timetable = plan.faults.len().saturating_sub(plan.accompanying + plan.late);
         for (fault, planned) in (0..).zip(&plan.faults[..timetable]) {
-            self.record_planned(fault, &planned.inject, planned.due).await;
+            self.record_planned(fault, &planned.inject, planned.due, planned.miss).await;
         }
         let outcomes: Vec<_> = (0..timetable).map(|_| watch::Sender::new(false)).collect();
         let first_added = u32::try_from(plan.faults.len()).unwrap_or(u32::MAX);
@@ -296,7 +296,7 @@ impl Injector {
             };
             // A fault that is rejected is reported to the caller, and does not count as a fault of the run.
             let turn = self.executor.turns.queue(inject.interference());
-            let added = self.add(&inject, &turn, first, self.sink.now()).await;
+            let added = self.add(&inject, &turn, first, self.sink.now(), Miss::Forbidden).await;
             // Who asked may have gone.
             let _ = response.send(added.as_ref().map(|added| added.fault).map_err(Rejection::clone));
             let Ok(Added { fault, target, reservation }) = added else { continue };
@@ -323,7 +323,7 @@ impl Injector {
     /// Adds a repetition to the plan as soon as no other fault is in its way, unless the load ends first.
     async fn add_in_turn(&self, inject: &Inject, turn: &Turn, first: u32, arose: Option<Nanos>) -> Option<Added> {
         loop {
-            match self.add(inject, turn, first, arose.unwrap_or_else(|| self.sink.now())).await {
+            match self.add(inject, turn, first, arose.unwrap_or_else(|| self.sink.now()), Miss::Allowed).await {
                 Err(Rejection::OtherFault) => tokio::time::sleep(LOOK_INTERVAL).await,
                 added => return added.ok(),
             }
@@ -334,7 +334,7 @@ impl Injector {
     }
 
     /// Adds a fault to the plan under the next free number from `first` on, if it can be injected now.
-    async fn add(&self, inject: &Inject, turn: &Turn, first: u32, due: Nanos) -> Result<Added, Rejection> {
+    async fn add(&self, inject: &Inject, turn: &Turn, first: u32, due: Nanos, miss: Miss) -> Result<Added, Rejection> {
         let (fault, target) = {
             let mut added = self.added.lock();
             let fault = first + *added;
@@ -356,7 +356,7 @@ impl Injector {
             }
             Rejection::QuorumAtRisk(risk)
         })?;
-        self.record_planned(fault, inject, Duration::from_nanos(due.saturating_sub(self.measurement_began))).await;
+        self.record_planned(fault, inject, Duration::from_nanos(due.saturating_sub(self.measurement_began)), miss).await;
         Ok(Added { fault, target, reservation })
     }
 
@@ -431,7 +431,7 @@ impl Injector {
                 () = self.ends.load_over.cancelled() => break,
                 () = tokio::time::sleep_until(self.moment(planned)) => {}
             }
-            self.record_planned(fault, &planned.inject, planned.due).await;
+            self.record_planned(fault, &planned.inject, planned.due, planned.miss).await;
             let (injector, planned) = (Arc::clone(self), planned.clone());
             faults.spawn(async move { drop(injector.execute(fault, &planned, None, &CancellationToken::new()).await) });
             while let Some(ended) = faults.try_join_next() {
@@ -441,13 +441,13 @@ impl Injector {
         await_all(&mut faults, &self.sink).await;
     }
 
-    async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration) {
+    async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration, miss: Miss) {
         let survivable = inject.survivable(&self.executor.testbed.capabilities());
         let target = match (inject.aim(), &self.executor.instances) {
             (Aim::Instances(role), Some(instances)) => instances.target(role),
             (aim, _) => aim.recorded(),
         };
-        let stage = FaultStage::Planned { kind: inject.kind(), target, due: nanos(due), survivable };
+        let stage = FaultStage::Planned { kind: inject.kind(), target, due: nanos(due), survivable, miss: Some(miss) };
         self.record(fault, self.sink.now(), stage).await;
     }
 

@@ -57,7 +57,13 @@ fn a_renewal_binds_the_next_leader_unless_a_deposed_one_may_have_acknowledged_it
         shop.sample();
         let mut record = shop.finish();
         let stages = [
-            FaultStage::Planned { kind: kind.into(), target: FaultTarget::Members(TargetRole::Leader), due: 0, survivable: true },
+            FaultStage::Planned {
+                kind: kind.into(),
+                target: FaultTarget::Members(TargetRole::Leader),
+                due: 0,
+                survivable: true,
+                miss: None,
+            },
             FaultStage::Injected { members: vec![MemberIndex(0)], actions: Vec::new(), leader: None },
         ];
         let last = record.events.len() - 1;

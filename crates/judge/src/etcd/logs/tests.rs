@@ -273,6 +273,7 @@ fn an_alarm_of_corrupt_data_is_reported_once() {
                     target: FaultTarget::Members(TargetRole::Follower),
                     due: 0,
                     survivable: true,
+                    miss: None,
                 },
             ),
             (1, FaultStage::Injected { members: vec![MemberIndex(1)], actions, leader: None }),

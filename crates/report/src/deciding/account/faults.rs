@@ -2,6 +2,7 @@
 
 use ticketcd_history::fault::{Assessment, FaultEffect, Link, Miss};
 use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_judge::known_bugs::KnownBug;
 
 use super::{Entry, Outcome};
 use crate::deciding::result::RunVerdict::{Invalid, Unknown};
@@ -13,62 +14,70 @@ use crate::measuring::windows::{FaultHistory, SECOND, Timeline};
 /// How long clients and peers may take to use a member again after it has recovered.
 const RECONNECTION: Nanos = SECOND;
 
-pub(super) fn entries(statistics: &Statistics, amounts: Amounts) -> Vec<Entry<'_>> {
+/// `waived_bug` is a bug that crashed a member or made members differ, and whose effects the user has accepted.
+pub(super) fn entries<'run>(statistics: &'run Statistics, amounts: Amounts, waived_bug: Option<&KnownBug>) -> Vec<Entry<'run>> {
     let faults = &statistics.timeline.faults;
-    // An older history does not say which faults were random.
-    let may_be_random = |fault: &&FaultHistory| fault.from.is_some() && fault.assessment.is_none_or(|held| held.miss == Miss::AmongRandom);
-    let has_random_effect = faults.iter().filter(may_be_random).any(FaultHistory::was_tested);
-    let has_met_sale = faults.iter().any(|fault| fault.was_tested() && !fault.is_after_sale);
+    let random = || faults.iter().filter(|fault| fault.from.is_some() && miss(fault) == Miss::AmongRandom);
+    let has_random_effect = random().any(|fault| fault.was_tested() && !fault.is_after_sale);
+    let unless_waived = |outcome| match outcome {
+        Outcome::NotTested(gap, Unknown) if waived_bug.is_some() => Outcome::Skipped(gap),
+        outcome => outcome,
+    };
     // The numbers of random faults that were never due stay unused.
     let recorded = faults.iter().enumerate().filter(|(_, fault)| !fault.described.kind.as_str().is_empty());
     let entry = |(index, fault): (usize, _)| Entry {
-        outcome: after_sale(fault, has_met_sale).unwrap_or_else(|| outcome(fault, statistics, has_random_effect)),
+        outcome: unless_waived(outcome(fault, statistics, has_random_effect)),
         subject: Subject::Fault(index + 1, fault),
     };
     let mut entries: Vec<_> = recorded.map(entry).collect();
-    if amounts.needs_random_fault && !faults.iter().any(|fault| may_be_random(&fault)) {
-        entries.push(Entry { subject: Subject::RandomFaults, outcome: Outcome::NotTested(Gap::NoneInjected, Some(Unknown)) });
+    if amounts.needs_random_fault && random().next().is_none() {
+        entries.push(Entry { subject: Subject::RandomFaults, outcome: unless_waived(Outcome::NotTested(Gap::NoneInjected, Unknown)) });
     }
     entries
 }
 
-/// `None` unless the sale was over before this fault. A fault that could not be healed is judged as any other.
-fn after_sale(fault: &FaultHistory, has_another_met_sale: bool) -> Option<Outcome<'static>> {
-    (fault.is_after_sale && fault.from.is_some() == fault.until.is_some()).then(|| match fault.assessment {
-        Some(Assessment { miss: Miss::Allowed, .. }) => Outcome::Skipped(Gap::AfterSale),
-        _ => Outcome::NotTested(Gap::AfterSale, (!has_another_met_sale).then_some(Unknown)),
-    })
+/// An older history may not say which faults were random, so any of them may have been.
+fn miss(fault: &FaultHistory) -> Miss {
+    fault.assessment.map(|held| held.miss).or(fault.miss).unwrap_or(Miss::AmongRandom)
 }
 
 fn outcome<'run>(fault: &'run FaultHistory, statistics: &Statistics, has_random_effect: bool) -> Outcome<'run> {
     let trouble = Gap::Trouble(fault.described.trouble.as_deref());
-    let is_excused = |held: Assessment| held.miss == Miss::Allowed || held.miss == Miss::AmongRandom && has_random_effect;
+    let is_excused = miss(fault) == Miss::Allowed || miss(fault) == Miss::AmongRandom && has_random_effect;
+    // A fault that could not be healed is judged like any other.
+    if fault.is_after_sale && fault.from.is_some() == fault.until.is_some() {
+        return if is_excused { Outcome::Skipped(Gap::AfterSale) } else { Outcome::NotTested(Gap::AfterSale, Unknown) };
+    }
     if fault.was_pending && statistics.breach.is_some() {
         return Outcome::Skipped(Gap::StoppedAtFailure);
     }
     // Other faults kept it waiting until the load was over.
-    if fault.not_reached && fault.assessment.is_some_and(is_excused) {
+    if fault.not_reached && fault.assessment.is_some() && is_excused {
         return Outcome::Skipped(trouble);
     }
     if fault.from.is_none() {
-        return Outcome::NotTested(trouble, fault.not_injected.then_some(Invalid).or(fault.not_reached.then_some(Unknown)));
+        return match fault.not_injected {
+            true => Outcome::NotTested(trouble, Invalid),
+            false if statistics.interrupted && !fault.not_reached => Outcome::Interrupted(trouble),
+            false => Outcome::NotTested(trouble, Unknown),
+        };
     }
     if fault.was_tested() {
         return Outcome::Tested;
     }
     let gap = if fault.is_after_load { Gap::AfterLoad } else { Gap::NoEffect };
-    let Some(held) = fault.assessment else { return Outcome::NotTested(gap, Some(Unknown)) };
-    if is_excused(held) {
+    let Some(held) = fault.assessment else { return Outcome::NotTested(gap, Unknown) };
+    if is_excused {
         return Outcome::Skipped(gap);
     }
     // A fault that could not be completed may have met a bug in etcd, which the check `recovery` reports.
     if fault.is_after_load || fault.until.is_none() {
-        return Outcome::NotTested(gap, Some(Unknown));
+        return Outcome::NotTested(gap, Unknown);
     }
     match silencer(fault, held, &statistics.timeline) {
         Some(index) if fault.is_failed_step() => Outcome::Skipped(Gap::FailedUnder { fault: index + 1 }),
         Some(index) => Outcome::Skipped(Gap::Silenced { by: index + 1 }),
-        None => Outcome::NotTested(gap, Some(Invalid)),
+        None => Outcome::NotTested(gap, Invalid),
     }
 }
 

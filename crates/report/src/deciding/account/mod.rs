@@ -1,6 +1,7 @@
 //! The account of a run: each fault, objective and amount of load that was requested ends as tested, skipped or not tested.
 //!
-//! The checks say whether etcd was right. This says whether the test took place, and what it means for the verdict if a part did not.
+//! The checks say whether etcd was right. This is the one place that says whether the test took place. A request that was not tested
+//! always carries a verdict other than a pass, unless the user interrupted the run, which has an exit code of its own.
 
 mod faults;
 #[cfg(test)]
@@ -13,11 +14,12 @@ use ticketcd_judge::core::verdict::Verdict;
 use crate::deciding::long_run::listed_faults;
 use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::requested::{RequestStatus, Requested};
-use crate::deciding::result::RunVerdict;
+use crate::deciding::result::{RunVerdict, TicketsResult};
 use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::requests::{Gap, Subject};
 use crate::deciding::terms::Amounts;
+use crate::deciding::waivers::cut_short_by;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::FaultResult;
 
@@ -34,20 +36,30 @@ pub(crate) enum Outcome<'run> {
     Tested,
     /// A flag or the scenario allows this gap.
     Skipped(Gap<'run>),
-    /// The gap, and the verdict that it leads to. There is none if the gap is only noted, or if something else reports the same cause.
-    NotTested(Gap<'run>, Option<RunVerdict>),
+    /// The gap, and the verdict that it leads to.
+    NotTested(Gap<'run>, RunVerdict),
+    /// Ctrl-C came first. The verdict covers what was recorded, and the exit code says that the run was interrupted.
+    Interrupted(Gap<'run>),
 }
 
 impl Entry<'_> {
     pub(crate) fn gap(&self) -> Option<&Gap<'_>> {
         match &self.outcome {
             Outcome::Tested => None,
-            Outcome::Skipped(gap) | Outcome::NotTested(gap, _) => Some(gap),
+            Outcome::Skipped(gap) | Outcome::NotTested(gap, _) | Outcome::Interrupted(gap) => Some(gap),
         }
     }
 
     pub(crate) fn verdict(&self) -> Option<RunVerdict> {
-        if let Outcome::NotTested(_, verdict) = self.outcome { verdict } else { None }
+        if let Outcome::NotTested(_, verdict) = self.outcome { Some(verdict) } else { None }
+    }
+
+    /// Whether the gap only shows that the run broke off, which other reasons for the verdict explain better.
+    pub(crate) fn is_symptom(&self) -> bool {
+        match (&self.subject, self.gap()) {
+            (Subject::Fault(_, fault), Some(_)) => fault.from.is_none() && !fault.not_injected && !fault.not_reached,
+            (_, gap) => matches!(gap, Some(Gap::NeverBegan | Gap::HistoryEnds)),
+        }
     }
 
     fn to_result(&self) -> Requested {
@@ -61,7 +73,7 @@ impl Entry<'_> {
             status: match self.outcome {
                 Outcome::Tested => RequestStatus::Tested,
                 Outcome::Skipped(_) => RequestStatus::Skipped,
-                Outcome::NotTested(..) => RequestStatus::NotTested,
+                Outcome::NotTested(..) | Outcome::Interrupted(_) => RequestStatus::NotTested,
             },
             reason: self.gap().map(Gap::to_string),
         }
@@ -75,11 +87,11 @@ pub(crate) fn entries<'run>(facts: RunFacts<'run>, statistics: &'run Statistics,
     entries.extend(facts.capacity.map(|capacity| Entry {
         subject: Subject::Capacity,
         outcome: match capacity.mostly_unsold() {
-            Some(step) => Outcome::NotTested(Gap::MostlyUnsold(step), Some(RunVerdict::Unknown)),
+            Some(step) => Outcome::NotTested(Gap::MostlyUnsold(step), RunVerdict::Unknown),
             None => Outcome::Tested,
         },
     }));
-    entries.extend(faults::entries(statistics, amounts));
+    entries.extend(faults::entries(statistics, amounts, cut_short_by(facts.known)));
     entries
 }
 
@@ -125,10 +137,11 @@ pub(crate) fn settle(facts: RunFacts<'_>, statistics: &Statistics, amounts: Amou
 
 /// What ended the load, if that was a condition that the user set, and not its duration.
 fn planned_end(facts: RunFacts<'_>, statistics: &Statistics, amounts: Amounts) -> Option<Note<'static>> {
-    let is_sold_out = facts.tickets.is_some_and(|tickets| tickets.sold >= tickets.stock);
     match load(facts, statistics, amounts) {
         Outcome::Skipped(Gap::StoppedAtFailure) => Some(Note::StoppedAtFailure),
-        Outcome::Tested | Outcome::NotTested(Gap::Short { .. }, _) if amounts.ends_sold_out && is_sold_out => Some(Note::SoldOut),
+        Outcome::Tested | Outcome::Skipped(Gap::Short { .. }) if amounts.ends_sold_out && facts.tickets.is_some_and(has_sold_out) => {
+            Some(Note::SoldOut)
+        }
         Outcome::Tested => amounts.total.map(u64::from).filter(|total| facts.load.offered == *total).map(Note::TotalReached),
         _ => None,
     }
@@ -137,7 +150,7 @@ fn planned_end(facts: RunFacts<'_>, statistics: &Statistics, amounts: Amounts) -
 fn objective(objective: &ObjectiveResult) -> Entry<'_> {
     let outcome = match objective.outcome {
         ObjectiveOutcome::Met | ObjectiveOutcome::Missed => Outcome::Tested,
-        ObjectiveOutcome::Unknown => Outcome::NotTested(Gap::Undecided(objective), Some(RunVerdict::Unknown)),
+        ObjectiveOutcome::Unknown => Outcome::NotTested(Gap::Undecided(objective), RunVerdict::Unknown),
     };
     Entry { subject: Subject::Objective(objective), outcome }
 }
@@ -146,29 +159,41 @@ fn load<'run>(facts: RunFacts<'_>, statistics: &'run Statistics, amounts: Amount
     let share = share_of_load(statistics, amounts);
     let tolerance = if amounts.duration.is_some() { DURATION_TOLERANCE } else { 0.0 };
     let is_short = share.is_some_and(|share| share < 1.0 - tolerance);
+    let short = Gap::Short { seconds: facts.load.seconds, operations: facts.load.offered };
     // A load with a total also ends when its time is up, and then nobody has asked for the stop.
     let is_out_of_time = amounts.total.is_some();
     let has_violation = facts.checks.iter().any(|finding| finding.verdict == Verdict::Violation);
     let is_aborted = amounts.may_abort && facts.objectives.iter().any(|objective| objective.outcome == ObjectiveOutcome::Missed);
-    let unsold = facts.tickets.filter(|tickets| amounts.ends_sold_out && !is_out_of_time && tickets.sold < tickets.stock);
+    let sale = facts.tickets.filter(|_| amounts.ends_sold_out);
+    let unsold = sale.filter(|tickets| !has_sold_out(tickets)).map(|tickets| Gap::NotSoldOut { sold: tickets.sold, stock: tickets.stock });
+    let unknown = |gap| Outcome::NotTested(gap, RunVerdict::Unknown);
     match &statistics.stopped {
-        Some(LoadStopped::NearQuota { .. }) => Outcome::NotTested(Gap::NearQuota, None),
-        Some(LoadStopped::Shortage(shortage)) => Outcome::NotTested(Gap::Shortage(shortage), None),
+        Some(LoadStopped::NearQuota { .. }) => unknown(Gap::NearQuota),
+        Some(LoadStopped::Shortage(shortage)) => unknown(Gap::Shortage(shortage)),
         // The load counts its sales by the log. After a divergence, it may wait for tickets that the members have already sold.
         Some(LoadStopped::Stalled { .. }) if has_violation && facts.tickets.is_some_and(|tickets| tickets.sold >= tickets.stock) => {
             Outcome::Tested
         }
-        Some(LoadStopped::Stalled { .. }) => Outcome::NotTested(Gap::Stalled, Some(RunVerdict::Unknown)),
-        None if statistics.timeline.load().is_none() => Outcome::NotTested(Gap::NeverBegan, None),
-        None if statistics.interrupted && (is_short || share.is_none()) => Outcome::NotTested(Gap::Interrupted, None),
-        None if !statistics.ended && statistics.timeline.began(Phase::Drain).is_none() => Outcome::NotTested(Gap::HistoryEnds, None),
-        None if !is_short && let Some(tickets) = unsold => {
-            Outcome::NotTested(Gap::NotSoldOut { sold: tickets.sold, stock: tickets.stock }, None)
-        }
-        None if !is_short => Outcome::Tested,
+        Some(LoadStopped::Stalled { .. }) => unknown(Gap::Stalled),
+        None if statistics.interrupted && statistics.timeline.load().is_none() => Outcome::Interrupted(Gap::NeverBegan),
+        None if statistics.interrupted && (is_short || share.is_none()) => Outcome::Interrupted(Gap::Interrupted),
+        None if statistics.timeline.load().is_none() => unknown(Gap::NeverBegan),
+        None if !statistics.ended && statistics.timeline.began(Phase::Drain).is_none() => unknown(Gap::HistoryEnds),
+        None if !is_short => match unsold {
+            // A class buys what it likes, and a failure may have been meant to end the sale.
+            Some(unsold) if amounts.may_idle || has_violation || is_aborted => Outcome::Skipped(unsold),
+            Some(unsold) => unknown(unsold),
+            None => Outcome::Tested,
+        },
+        None if sale.is_some_and(has_sold_out) => Outcome::Skipped(short),
         None if !is_out_of_time && (has_violation || is_aborted) => Outcome::Skipped(Gap::StoppedAtFailure),
-        None => Outcome::NotTested(Gap::Short { seconds: facts.load.seconds, operations: facts.load.offered }, None),
+        None => unknown(short),
     }
+}
+
+/// Whether the last ticket was sold. A cancellation that was still in flight may have returned a few since.
+fn has_sold_out(tickets: &TicketsResult) -> bool {
+    tickets.sold >= tickets.stock || tickets.types > 0 && tickets.types_sold_out >= tickets.types
 }
 
 /// How much of the requested load ran, from 0 to 1 or a little more. `None` if no amount was requested, or if its end was not recorded.

@@ -59,7 +59,16 @@ fn history(faults: &[Fault], mut events: Vec<Event>) -> Vec<Event> {
         let [from, until] = fault.span_ms.map(|ms| ms * MS);
         let leader = Some(Leadership { member: LEADER, term: 2 });
         let mut stages = vec![
-            (0, FaultStage::Planned { kind: "fault".into(), target: FaultTarget::Members(TargetRole::Any), due: from, survivable: true }),
+            (
+                0,
+                FaultStage::Planned {
+                    kind: "fault".into(),
+                    target: FaultTarget::Members(TargetRole::Any),
+                    due: from,
+                    survivable: true,
+                    miss: None,
+                },
+            ),
             (from, FaultStage::Injected { members: vec![fault.member], actions: vec![fault.action], leader }),
         ];
         stages.extend(fault.effects.iter().map(|effect| (until, FaultStage::Effect(*effect))));
@@ -99,7 +108,7 @@ fn a_fault_without_an_effect_is_excused_only_by_the_three_exceptions() {
         ("two idle faults on one target", vec![idle(Miss::Forbidden), idle(Miss::Forbidden)], (NotTested, Some(Invalid))),
     ] {
         let statistics = statistics(&faults);
-        let first = faults::entries(&statistics, Amounts::default()).remove(0);
+        let first = faults::entries(&statistics, Amounts::default(), None).remove(0);
         assert_eq!((first.to_result().status, first.verdict()), expected, "{case}");
     }
 }
@@ -109,22 +118,52 @@ fn a_fault_that_waited_for_others_until_the_load_ended_is_excused_only_if_it_may
     let end = 10_000 * MS;
     for (miss, expected) in [(Miss::Allowed, (Skipped, None)), (Miss::Forbidden, (NotTested, Some(Unknown)))] {
         let stages = [
-            FaultStage::Planned { kind: "fault".into(), target: FaultTarget::Members(TargetRole::Any), due: 0, survivable: true },
+            FaultStage::Planned {
+                kind: "fault".into(),
+                target: FaultTarget::Members(TargetRole::Any),
+                due: 0,
+                survivable: true,
+                miss: None,
+            },
             FaultStage::Assessed(Assessment { from: end, until: end, had_effect: false, miss }),
             FaultStage::NotInjected(ticketcd_history::fault::NotInjected::LoadOver),
         ];
         let events = stages.map(|stage| Event::Fault(FaultEvent { fault: 0, at: end, stage }));
         let mut statistics = Statistics::default();
         history(&[], events.into()).iter().for_each(|event| statistics.observe(event));
-        let entry = faults::entries(&statistics, Amounts::default()).remove(0);
+        let entry = faults::entries(&statistics, Amounts::default(), None).remove(0);
         assert_eq!((entry.to_result().status, entry.verdict()), expected);
+    }
+}
+
+#[test]
+fn a_fault_after_the_sale_needs_an_excuse_of_its_own() {
+    for (first, late, expected) in [
+        (Miss::Forbidden, Miss::Forbidden, (NotTested, Some(Unknown))),
+        (Miss::AmongRandom, Miss::Forbidden, (NotTested, Some(Unknown))),
+        (Miss::Forbidden, Miss::Allowed, (Skipped, None)),
+        (Miss::AmongRandom, Miss::AmongRandom, (Skipped, None)),
+        (Miss::Forbidden, Miss::AmongRandom, (NotTested, Some(Unknown))),
+    ] {
+        let target = FaultTarget::Members(TargetRole::Any);
+        let stages = [
+            FaultStage::Planned { kind: "fault".into(), target, due: 60_000 * MS, survivable: true, miss: Some(late) },
+            FaultStage::NotInjected(ticketcd_history::fault::NotInjected::LoadOver),
+        ];
+        let never_due = stages.map(|stage| Event::Fault(FaultEvent { fault: 1, at: 10_000 * MS, stage }));
+        let mut statistics = Statistics::default();
+        let met_sale = Fault { miss: first, ..kill(M2, [1_000, 2_000]) };
+        history(&[met_sale], never_due.into()).iter().for_each(|event| statistics.observe(event));
+        statistics.timeline.faults[1].is_after_sale = true;
+        let entry = faults::entries(&statistics, Amounts::default(), None).remove(1);
+        assert_eq!((entry.to_result().status, entry.verdict()), expected, "{first:?}, then {late:?}");
     }
 }
 
 #[test]
 fn random_faults_of_which_none_came_are_not_tested() {
     let statistics = statistics(&[kill(M2, [1_000, 2_000])]);
-    let entries = faults::entries(&statistics, Amounts { needs_random_fault: true, ..Amounts::default() });
+    let entries = faults::entries(&statistics, Amounts { needs_random_fault: true, ..Amounts::default() }, None);
     assert_eq!(entries.iter().map(Entry::verdict).collect::<Vec<_>>(), [None, Some(Unknown)]);
 }
 
@@ -140,6 +179,8 @@ fn a_load_that_ends_before_its_duration_or_total_is_marked_whatever_stopped_it()
     ] {
         let mut statistics = statistics(&[]);
         statistics.stopped = stopped;
+        let verdict = entries((&RunResult::default()).into(), &statistics, amounts)[0].verdict();
+        assert_eq!(verdict, is_marked.then_some(Unknown), "{amounts:?}");
         let Account { requested, stopped_early, .. } = settle((&RunResult::default()).into(), &statistics, amounts);
         let result = RunResult { requested, stopped_early, ..RunResult::default() };
         assert_eq!((result.stopped_early, result.was_cut_short()), (is_marked, is_marked), "{amounts:?}");

@@ -74,7 +74,7 @@ pub(crate) enum Statement<'run> {
         has_faults: bool,
         operations_per_second: f64,
     },
-    MostFailed {
+    ManyFailed {
         failed: u64,
         all: u64,
         load: &'run LoadResult,
@@ -208,13 +208,13 @@ impl fmt::Display for Statement<'_> {
                 count(*offered),
                 rate(*operations_per_second)
             ),
-            Self::MostFailed { failed, all, load } => write!(
+            Self::ManyFailed { failed, all, load } => write!(
                 out,
-                "While no fault was active, {} of {} operations failed{}, so the checks cover only the few that succeeded. Fix the cause \
+                "While no fault was active, {} of {} operations failed{}, so the checks and the figures cover only the rest. Fix the cause \
                  of these errors, or lower the load.",
                 count(*failed),
                 count(*all),
-                most_often(load)
+                most_often_without_fault(load)
             ),
             Self::TooFewInFlight { fault, in_flight, minimum, unit } => {
                 let when = fault.map_or_else(|| "At the peak".to_owned(), |fault| format!("When fault {fault} began"));
@@ -254,6 +254,16 @@ impl fmt::Display for Stopped<'_> {
             None => counted(self.failed.count, "request"),
         };
         write!(out, "{cause}: {failed} failed with \"{}\", which no fault explains; {remedy}", self.failed.message)
+    }
+}
+
+/// What follows a count of the failures outside faults. Those that a fault explains may be far more, and have another cause.
+fn most_often_without_fault(load: &LoadResult) -> String {
+    let unexplained = || load.failures.iter().filter(|group| group.fault.is_none());
+    let failed_by = |cause| unexplained().filter(|group| group.cause == cause).map(|group| group.operations).sum::<u64>();
+    match unexplained().max_by_key(|group| (failed_by(group.cause), group.operations)) {
+        Some(group) => format!(", most often with \"{}\"", group.example),
+        None => String::new(),
     }
 }
 

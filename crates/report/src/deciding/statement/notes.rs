@@ -127,7 +127,7 @@ impl fmt::Display for Note<'_> {
                 )
             }
             Self::StoppedEarly(LoadStopped::Shortage(shortage)) => {
-                write!(out, "The load was stopped early, because {shortage}. The verdict covers the load until then. {}", shortage.advice())
+                write!(out, "The load was stopped early, because {shortage}. The checks cover the load until then.")
             }
             Self::StoppedEarly(LoadStopped::Stalled { waited }) => {
                 write!(

@@ -113,7 +113,7 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
         }
         (Subject::Fault(..), Gap::AfterSale) => write!(
             out,
-            "The sale was over before {subject}, so no fault interrupted it. Sell more tickets (--tickets), or give the fault a share \
+            "The sale was over before {subject}, so that fault tested nothing. Sell more tickets (--tickets), or give the fault a share \
              of the sale, as in --fault 'kill leader at 50%' or when.event.sold = \"50%\"."
         ),
         (Subject::Fault(_, fault), _) if fault.missed_sale => {
@@ -137,7 +137,20 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
              catalogue's quantities), and spread the orders over more events."
         ),
         (Subject::Load(_), Gap::Stalled) => write!(out, "The sale did not sell out: {gap}. --verbose shows why its orders failed."),
-        (Subject::Objective(_) | Subject::Load(_), _) => write!(out, "{gap}"),
+        (Subject::Load(_), Gap::NotSoldOut { .. }) => write!(
+            out,
+            "The sale did not sell out: {gap}. Use a longer load or fewer tickets, or set load.ends_sold_out = false if tickets may be left."
+        ),
+        (Subject::Load(_), Gap::NearQuota) => write!(
+            out,
+            "The load did not run to its end, because {gap}. Write less, use a shorter --duration, or make room in the cluster."
+        ),
+        (Subject::Load(_), Gap::Shortage(shortage)) => write!(out, "The load did not run to its end, because {gap}. {}", shortage.advice()),
+        (Subject::Load(Amounts { total: Some(_), .. }), Gap::Short { .. }) => {
+            write!(out, "{name} was requested, but {gap}. Use a longer --duration or a lower --total.")
+        }
+        (Subject::Load(_), _) => write!(out, "{name} was requested, but {gap}."),
+        (Subject::Objective(_), _) => write!(out, "{gap}"),
     }
 }
 

@@ -425,7 +425,7 @@ fn no_outage_begins_before_the_first_request() {
 fn stranded_client(leader: u64) -> Load {
     let mut load = Load::default();
     let target = FaultTarget::Isolate(TargetRole::Minority);
-    let planned = FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true };
+    let planned = FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true, miss: None };
     load.events.push((0, Event::Fault(FaultEvent { fault: 0, at: 0, stage: planned })));
     load.report(0, 1_999, Some((leader, 2)));
     load.serve(put, 10, 1_990);
