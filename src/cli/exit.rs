@@ -46,7 +46,7 @@ const VERDICTS: [CodeMeaning; 11] = [
     ),
     (5, "unexpected", "the verdict is not the one given with --expect"),
     (6, "unavailable", "the command could not run: etcd is not available, or a file cannot be written"),
-    (7, "program", "the program under `exec` failed, or caused a warning with --fail-on-warnings"),
+    (7, "program", "the program under `exec` failed, or caused a warning that was not accepted"),
     (64, "usage", "invalid command line or scenario; nothing was changed"),
     (70, "internal", "internal error (please report it)"),
     (130, "interrupted", "the run was interrupted; everything recorded until then was checked"),

@@ -77,8 +77,9 @@ async fn run_load(
     let injector = Injector::with_services(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, services);
     // Cancelled when the load has run as long as planned. It may still be extended.
     let time_up = load_over.child_token();
-    let faults = inject_faults(context, injector, source.may_end_early(), source.calm_after_faults(), &time_up);
-    let ending = end_load(context, began, source.generator(), &time_up, &load_over);
+    let sale_over = time_up.child_token();
+    let faults = inject_faults(context, injector, source.may_end_early(), source.calm_after_faults(), &sale_over, &time_up);
+    let ending = end_load(context, began, source.generator(), &sale_over, &time_up, &load_over);
     let generating = async {
         source.generate(&load_over).await;
         load_over.cancel();
@@ -96,6 +97,7 @@ async fn end_load(
     context: &RunContext<'_>,
     began: Nanos,
     generator: Option<Arc<dyn LoadGenerator>>,
+    sale_over: &CancellationToken,
     time_up: &CancellationToken,
     load_over: &CancellationToken,
 ) {
@@ -119,7 +121,7 @@ async fn end_load(
         };
         tokio::select! {
             () = planned_end => {}
-            () = await_sell_out(context) => {}
+            () = await_sell_out(context, sale_over, time_up) => {}
             () = await_loss_of_drivers(context) => return,
         }
         let extension_began = Instant::now();
@@ -145,13 +147,23 @@ async fn end_load(
 }
 
 /// Waits until shortly after everything is sold. Never returns if the load is not meant to end at the sell-out.
-async fn await_sell_out(context: &RunContext<'_>) {
+async fn await_sell_out(context: &RunContext<'_>, sale_over: &CancellationToken, time_up: &CancellationToken) {
     if !context.scenario.load.ends_sold_out {
         return std::future::pending().await;
     }
     let Some(gate) = &context.setup.gate else { return std::future::pending().await };
     gate.sold_out().await;
     sleep(context.sink.stretched(AFTER_SELL_OUT)).await;
+    if awaits_recovery_after_sale(context) {
+        sale_over.cancel();
+        time_up.cancelled().await;
+    }
+}
+
+/// The liveness warnings can judge a user's program only after some time without faults, even if the tickets are gone by then.
+fn awaits_recovery_after_sale(context: &RunContext<'_>) -> bool {
+    let is_program = matches!(context.setup.load, LoadOrigin::Program(_));
+    is_program && context.scenario.load.ends_sold_out && !context.setup.plan.faults.is_empty()
 }
 
 /// Waits until all drivers are lost. Never returns if the run has no drivers.
@@ -184,18 +196,23 @@ async fn inject_faults(
     injector: Arc<Injector>,
     load_may_end_early: bool,
     calm: Duration,
+    sale_over: &CancellationToken,
     time_up: &CancellationToken,
 ) {
     let setup = context.setup;
     let plan = &setup.plan;
     let planned = async {
-        let repetitions = if load_may_end_early { injector.run_until(plan, time_up).await } else { injector.run(plan).await };
+        let repetitions = if load_may_end_early { injector.run_until(plan, sale_over).await } else { injector.run(plan).await };
         context.is_unrecovered.store(injector.has_given_up(), Ordering::Relaxed);
         if !plan.faults.is_empty() && !time_up.is_cancelled() && !context.stop.is_cancelled() {
             context.enter(Phase::Recovery).await;
         }
         if context.scenario.load.ends_with_faults {
             time_up.run_until_cancelled(sleep(calm)).await;
+            time_up.cancel();
+        } else if awaits_recovery_after_sale(context) {
+            time_up.run_until_cancelled(sleep(calm)).await;
+            sale_over.cancelled().await;
             time_up.cancel();
         }
         repetitions.finish().await;

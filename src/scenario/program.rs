@@ -37,7 +37,8 @@ pub struct Program {
     /// Restart an instance one second after it exits, as a service manager would. Its exit code then does not fail the run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub restart: bool,
-    /// How long the program keeps running after the last fault, if `load.ends_with_faults` is set. The liveness warnings need at least 4 s.
+    /// How long the program keeps running after the last fault, if `load.ends_with_faults` or `load.ends_sold_out` is set. The liveness
+    /// warnings need at least 4 s.
     pub recovery_time: Span,
     /// Write the shop's dataset first, and check the program's sales. This is on by default if you set any key in `dataset`, unless
     /// there is a `shop` table.
@@ -56,7 +57,8 @@ pub struct Program {
     pub stop_timeout: Span,
     /// Count the program as failed if it is still running after `load.duration`. Use this to catch a test suite that hangs.
     pub must_exit: bool,
-    /// Fail the run if there is a warning. With this set, the verdict is unknown if the evidence for any kind of warning is missing.
+    /// Fail the run if there is a warning that `accept` does not cover, and make the verdict unknown if the evidence for any kind of warning
+    /// is missing. Set it to `false` to accept every warning.
     pub fail_on_warnings: bool,
     /// Record all values verbatim. By default, only the shop's values are recorded verbatim, and all others are hashed.
     pub record_values: bool,
@@ -77,7 +79,7 @@ impl Default for Program {
             start_timeout: Span::seconds(120),
             stop_timeout: Span::seconds(10),
             must_exit: false,
-            fail_on_warnings: false,
+            fail_on_warnings: true,
             record_values: false,
             accept: Vec::new(),
         }

@@ -25,7 +25,7 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
     ),
     ("ticketcd verify", &["etcd", "endpoints", "budget", "jobs", "backend", "seed", "out", "json"]),
     ("ticketcd capacity", &["objective", "endpoints", "etcd", "clients", "duration", "set", "out", "dry-run"]),
-    ("ticketcd exec", &["instances", "duration", "no-faults", "set", "fail-on-warnings", "etcd", "dry-run"]),
+    ("ticketcd exec", &["instances", "duration", "no-faults", "set", "etcd", "dry-run"]),
     ("ticketcd rehearse", &["from", "to", "back", "snapshot", "faults", "rate", "objective", "out"]),
     ("ticketcd hunt", &["etcd", "budget", "seed", "jobs", "only", "shrink", "out"]),
     ("ticketcd grade", &["scenario", "seeds", "clients", "duration", "out", "json"]),
@@ -99,10 +99,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         "ticketcd exec",
         &[
             ("Run a program under the default faults", "ticketcd exec -- python3 service.py"),
-            (
-                "Run three copies, and fail if they use etcd unsafely",
-                "ticketcd exec --instances 3 --fail-on-warnings -- ./service {endpoints}",
-            ),
+            ("Run three copies, and fail if they use etcd unsafely", "ticketcd exec --instances 3 -- ./service {endpoints}"),
         ],
     ),
     (

@@ -31,7 +31,8 @@ pub struct NotChecked {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NotCheckedCause {
-    /// The program may have made the mistake, and the run cannot tell. With `program.fail_on_warnings` the verdict is unknown.
+    /// The program may have made the mistake, and the run cannot tell. The verdict is then unknown, unless
+    /// `program.fail_on_warnings` is false.
     MissingEvidence,
     /// The situation in which the mistake does harm never arose. This does not change the verdict.
     NotProvoked,

@@ -143,14 +143,14 @@ impl ProgramResult {
         self.warnings_unchecked
             .as_ref()
             .filter(|_| self.fails_on_warnings)
-            .map(|reason| format!("--fail-on-warnings is set, but warnings were not checked: {reason}"))
+            .map(|reason| format!("Some warnings were not checked: {reason}"))
     }
 
     /// Why it fails the run, if it does.
     pub(crate) fn failures(&self) -> Vec<String> {
         let exit = self.exit.iter().filter(|exit| exit.failed).map(|_| self.exit_in_words());
         let is_unsafe = self.fails_on_warnings && !self.warnings.is_empty();
-        exit.chain(is_unsafe.then(|| format!("--fail-on-warnings is set, and the program has warnings: {}", self.warnings_in_words())))
+        exit.chain(is_unsafe.then(|| format!("The program has warnings that the scenario does not accept: {}", self.warnings_in_words())))
             .collect()
     }
 }

@@ -71,7 +71,11 @@ pub(crate) fn tone(result: &RunResult) -> Tone {
 /// The warnings that were raised, or else the kinds that were ruled out.
 fn warnings_line(program: &ProgramResult) -> String {
     if !program.warnings.is_empty() {
-        let hint = if program.fails_on_warnings { "" } else { "; add --fail-on-warnings to fail the run for these" };
+        let hint = if program.fails_on_warnings {
+            "; list harmless ones in [[program.accept]]"
+        } else {
+            "; they do not fail the run, because program.fail_on_warnings is false"
+        };
         return format!("{}{hint}", program.warnings_in_words());
     }
     let is_checked = |name: &&str| program.not_checked.iter().all(|kind| kind.warning != *name);
