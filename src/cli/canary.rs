@@ -19,6 +19,7 @@ use super::hunt::{known_bug, resolve};
 use super::output::create_directory;
 use super::report::refresh_index;
 use super::series::{keep_violation, save};
+use super::skip_flag::SkipFlag;
 use super::{Exit, Failure, ending, interruptible, note_wrapped, offered, print_as};
 use crate::run::RunOptions;
 use crate::run::directory::DEFAULT_PARENT;
@@ -43,6 +44,8 @@ pub(super) struct Args {
     /// for each run]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    skip: SkipFlag,
     /// Print the result as JSON instead of the table
     #[arg(long)]
     json: bool,
@@ -50,13 +53,14 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let etcd = resolve(args.etcd).await?;
-    let out = args.out.map(|out| create_directory(Some(&out), NAME)).transpose()?;
-    let interrupted = interruptible("healing faults, checking the current run and printing what was shown")?;
     let version = etcd.version.to_string();
     let wanted = KNOWN_BUGS.iter().filter(|bug| args.only.is_empty() || args.only.contains(bug));
-    let trials = wanted.map(|bug| Trial { bug, canary: runnable_canary(bug), result: BugResult::new(bug, &version) });
+    let trial = |bug| Ok(Trial { bug, canary: runnable_canary(bug, args.skip)?, result: BugResult::new(bug, &version) });
+    let trials = wanted.map(trial).collect::<Result<_, Failure>>()?;
+    let out = args.out.map(|out| create_directory(Some(&out), NAME)).transpose()?;
+    let interrupted = interruptible("healing faults, checking the current run and printing what was shown")?;
     let matrix = MatrixResult::new(NAME.to_owned(), 1, 1, Vec::new());
-    let mut suite = Canaries { etcd: &etcd, trials: trials.collect(), matrix, out };
+    let mut suite = Canaries { etcd: &etcd, trials, matrix, out };
     let ended = run_suite(&mut suite, 1, &interrupted).await;
     if suite.out.is_none() && suite.trials.iter().any(|trial| !trial.result.runs.is_empty()) {
         refresh_index(DEFAULT_PARENT.as_ref());
@@ -72,15 +76,19 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 }
 
 /// The scenario that reproduces a bug and what it must show, if there is one and this machine can inject its faults.
-fn runnable_canary(bug: &KnownBug) -> Option<(&'static Scenario, &'static Canary)> {
+fn runnable_canary(bug: &KnownBug, skip: SkipFlag) -> Result<Option<(&'static Scenario, &'static Canary)>, Failure> {
     let mut canaries = canaries().iter().filter_map(|scenario| Some((scenario, scenario.canary.as_ref()?)));
-    let (scenario, expected) = canaries.find(|(_, expected)| expected.bug == bug.name)?;
+    let Some((scenario, expected)) = canaries.find(|(_, expected)| expected.bug == bug.name) else { return Ok(None) };
     let testbed = local::capabilities(&scenario.cluster);
     if let Err(missing) = scenario.faults.iter().try_for_each(|fault| fault.inject.available(&testbed)) {
+        skip.allow(&format!("the canary of {} cannot run, because {missing}", bug.name))?;
         note_wrapped(&format!("{}: not run, because {missing}", bug.name));
-        return None;
+        return Ok(None);
     }
-    Some((scenario, expected))
+    if let Some(missing) = scenario.lack_of_wal(&testbed) {
+        skip.allow(&format!("the canary of {} cannot check the WAL, because {missing}", bug.name))?;
+    }
+    Ok(Some((scenario, expected)))
 }
 
 /// A bug that is looked for, and what its runs have shown so far.
@@ -120,7 +128,7 @@ impl Suite for Canaries<'_> {
         let mut scenario = canary.clone();
         scenario.cluster.etcd = Some(self.etcd.path.display().to_string().into());
         // The first violation ends the load: members that differ would keep the end of the run waiting until they agree.
-        let options = RunOptions { fail_fast: true, is_quiet: true, ..RunOptions::new(scenario, seed, directory) };
+        let options = RunOptions { fail_fast: true, is_quiet: true, is_wal_optional: true, ..RunOptions::new(scenario, seed, directory) };
         Ok(Some(((index, expected), options)))
     }
 

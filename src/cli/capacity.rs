@@ -76,8 +76,6 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         Override::unset("reaches"),
     ];
     flags.presets = shop.chain(search).collect();
-    // There are no faults; this leaves out the maintenance that an existing cluster does not allow.
-    flags.skip_unavailable_faults = true;
     if dry_run {
         return run::dry_run(name, &flags, &judged).await;
     }

@@ -16,6 +16,7 @@ use super::output::Judged;
 use super::run::{new_seed, run_once, warn_of};
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::scenario_flags::ScenarioFlags;
+use super::skip_flag::SkipFlag;
 use super::{Exit, Failure, dry_run, offered};
 
 const OWN_LOAD: &str = "your program generates the load. To run several copies of it, use --instances";
@@ -51,10 +52,12 @@ pub(super) struct Args {
     cluster: ClusterFlags,
     #[command(flatten)]
     changes: ScenarioFlags,
+    #[command(flatten)]
+    skip: SkipFlag,
     // They only exist so that they are rejected with advice.
     #[arg(long, alias = "with", allow_hyphen_values = true)]
     vary: Vec<String>,
-    /// Fail the run if the program uses etcd unsafely. Examples are a lost update, a stale lock holder, and a watch that was never reopened
+    /// Fail the run if the program uses etcd unsafely, even if the scenario sets program.fail_on_warnings = false. It fails by default
     #[arg(long)]
     fail_on_warnings: bool,
     /// Record values in plain text. By default, all values except the shop's are hashed
@@ -101,7 +104,8 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         warn_of(scenario.warnings(&kind));
     }
     let options = RunOptions::new(scenario, seed, args.out);
-    let options = RunOptions { kind, fail_fast: args.fail_fast, checks_thoroughly: args.fail_fast, ..options };
+    let SkipFlag { skip_unavailable_faults } = args.skip;
+    let options = RunOptions { kind, skip_unavailable_faults, fail_fast: args.fail_fast, checks_thoroughly: args.fail_fast, ..options };
     if args.dry_run {
         return dry_run::execute(vec![options], &[], 1, args.judged.json).await;
     }

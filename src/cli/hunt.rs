@@ -17,6 +17,7 @@ use super::output::{Judged, conclude_own};
 use super::recorded::Consent;
 use super::run::new_seed;
 use super::series::keep_violation;
+use super::skip_flag::SkipFlag;
 use super::{Exit, Failure, interruptible, note_wrapped, offered, print, print_json, shown, shrink};
 use crate::hunt::generate::generate_for;
 use crate::hunt::shrink::{Tried, occurrences};
@@ -68,6 +69,8 @@ pub(super) struct Args {
     /// Afterwards, reduce each finding as `ticketcd shrink` does
     #[arg(long, conflicts_with = "json")]
     shrink: bool,
+    #[command(flatten)]
+    skip: SkipFlag,
     /// Print the summary as JSON. Progress then goes to standard error
     #[arg(long)]
     json: bool,
@@ -81,13 +84,16 @@ pub(super) fn known_bug(name: &str) -> Result<KnownBug, String> {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let seed = args.seed.unwrap_or_else(new_seed);
-    if let Err(missing) = local::capabilities(&Cluster::default()).require(&[Capability::StorageFaults]) {
+    let testbed = local::capabilities(&Cluster::default());
+    args.skip.require_disks(&testbed)?;
+    if let Err(missing) = testbed.require(&[Capability::StorageFaults]) {
         note_wrapped(&format!("skipped: disk faults, because {missing}"));
     }
     let etcd = resolve(args.etcd.clone()).await?;
     if let Some(only) = args.only {
         let generated = generate_for(seed, only, &etcd, &args.waive)?;
-        let finished = run::run(RunOptions::new(generated.scenario, generated.seed, args.out)).await?;
+        let finished =
+            run::run(RunOptions { is_wal_optional: true, ..RunOptions::new(generated.scenario, generated.seed, args.out) }).await?;
         return conclude_own(&finished.result, &finished.directory, &Judged { json: args.json, ..Judged::default() });
     }
     if let Some(bug) = &etcd.known_bad {

@@ -42,6 +42,7 @@ mod scenario_flags;
 mod series;
 mod serve;
 mod shrink;
+mod skip_flag;
 mod supervisor;
 mod time_left;
 mod tips;

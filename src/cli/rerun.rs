@@ -14,6 +14,7 @@ use super::output::Judged;
 use super::recorded::{self, Consent};
 use super::run::run_once;
 use super::run_flags::{LiveFlags, RunFlags};
+use super::skip_flag::SkipFlag;
 use super::{Exit, Failure, matrix, note_wrapped, verify};
 use crate::scenario::Scenario;
 use crate::scenario::types::TimeScale;
@@ -34,6 +35,8 @@ pub(super) struct Args {
     time_scale: Option<TimeScale>,
     #[command(flatten)]
     consent: Consent,
+    #[command(flatten)]
+    skip: SkipFlag,
     /// Stop the load as soon as a violation is found
     #[arg(long)]
     fail_fast: bool,
@@ -44,7 +47,8 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let directory = &args.run_dir;
     let run = RunDir::new(directory);
-    let flags = RunFlags { out: args.out, fail_fast: args.fail_fast, ..RunFlags::default() };
+    let SkipFlag { skip_unavailable_faults } = args.skip;
+    let flags = RunFlags { out: args.out, fail_fast: args.fail_fast, skip_unavailable_faults, ..RunFlags::default() };
     let rescale = |scenario: &mut Scenario| {
         let rescaled = args.time_scale.map_or(Ok(()), |scale| scenario.set_time_scale(scale));
         rescaled.map_err(|error| Failure::Usage(format!("--time-scale: {error}")))

@@ -217,15 +217,15 @@ pub(super) struct RunFlags {
     // What the command itself changes in the scenario. `--set` comes after it.
     #[arg(skip)]
     pub presets: Vec<Override>,
-    /// Time limit for the whole command, such as 5m. If necessary, the load is shortened and the faults after its end are skipped
+    /// Time limit for the whole command, such as 5m. A scenario that does not fit is rejected, and one that runs out of time does not pass
     #[arg(long, value_name = "TIME")]
     pub budget: Option<Span>,
     /// Stop the load as soon as a metric exceeds a bound. It is judged over the whole load and over the last few seconds. Examples are
     /// 'outage.write.max>3s' and 'purchase.response.p99>2s'. You can repeat this flag
     #[arg(long, value_name = "CONDITION")]
     pub abort_if: Vec<String>,
-    /// Skip faults and maintenance that the cluster does not allow, or that would cost an existing cluster its quorum. Without this flag,
-    /// such a run is rejected
+    /// Skip faults and maintenance that the cluster does not allow, or that would cost an existing cluster its quorum, and the check of the
+    /// WAL if there is no FUSE. Without this flag, such a run is rejected
     #[arg(long)]
     pub skip_unavailable_faults: bool,
     /// Stop the load as soon as a violation is found
@@ -312,18 +312,18 @@ impl RunFlags {
         Some(Span(self.budget?.0 / u32::try_from(self.run_count()).unwrap_or(u32::MAX).max(1)))
     }
 
-    /// Makes a scenario fit its share of the budget. Returns how long it will take and what was shortened, a line each.
+    /// Checks that a scenario fits its share of the budget. Returns how long it will take and its new time limit, if any, a line each.
     pub(super) fn fit(&self, scenario: &mut Scenario) -> Result<Vec<String>, Failure> {
         let Some(budget) = self.budget_per_run() else { return Ok(Vec::new()) };
-        let lost = scenario.fit(budget).map_err(|error| Failure::Usage(format!("{error}; pass a longer --budget")))?;
+        let shared = if self.run_count() > 1 {
+            format!("the {} runs share the budget, and for each of them ", self.run_count())
+        } else {
+            String::new()
+        };
+        let limit = scenario.fit(budget).map_err(|error| Failure::Usage(format!("{shared}{error}")))?;
         let each = if self.run_count() > 1 { " for each run" } else { "" };
-        let budget = scenario::time(budget.0);
-        let mut lines = vec![format!("budget: {budget}{each}; predicted: {}", scenario::time(scenario.predicted()))];
-        if let Some(lost) = lost {
-            lines.push(format!("budget: {lost}"));
-            // The record says so, too.
-            scenario.description = format!("{} Fitted into {budget}: {lost}.", scenario.description).trim_start().to_owned();
-        }
+        let mut lines = vec![format!("budget: {}{each}; predicted: {}", scenario::time(budget.0), scenario::time(scenario.predicted()))];
+        lines.extend(limit.map(|limit| format!("budget: the load is limited to {}", scenario::time(limit.0))));
         Ok(lines)
     }
 }

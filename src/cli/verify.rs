@@ -24,6 +24,7 @@ use super::output::{Judged, append_step_summary};
 use super::run::new_seed;
 use super::run_flags::{BackendFlags, EXISTING, ExternalFlags, RunFlags, etcd_override};
 use super::series::{PlannedRun, Policy, run_series};
+use super::skip_flag::SkipFlag;
 use super::{Exit, Failure, matrix, print_as, shown};
 use crate::run::{self, RunError};
 use crate::scenario::configuration::Configurator;
@@ -62,6 +63,8 @@ const ONLY_LOCAL: &str = "Availability, generated requests, other configurations
 /// and the WAL. The suite takes about six minutes, because one run waits for etcd's five-minute timers, and stops at the first violation. On a slow or busy machine, all of its times are
 /// stretched by a measured factor. It then takes longer, and may cover fewer crash points.
 ///
+/// The suite needs the local backend and FUSE. With --skip-unavailable-faults, it runs as much as it can without them.
+///
 /// A run that ends without a verdict is repeated once, at half the pace. A known bug does not fail the suite if no patch release of the
 /// same minor version fixes it, but only the findings that this bug has caused are waived.
 ///
@@ -95,6 +98,8 @@ pub(super) struct Args {
     etcd_flag: Vec<String>,
     #[command(flatten)]
     config: EtcdConfigFlag,
+    #[command(flatten)]
+    skip: SkipFlag,
     /// Print the result as JSON instead of the summary
     #[arg(long)]
     json: bool,
@@ -126,6 +131,9 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let mut with_users_flags = scenarios[0].clone();
     with_users_flags.cluster.flags.clone_from(&etcd_flags);
     let prepared = run::describe(&with_users_flags).await?;
+    if !with_users_flags.cluster.exists() {
+        args.skip.require_disks(&prepared.capabilities())?;
+    }
     let etcd = prepared.etcd();
     if etcd.compatible.is_some() {
         scenarios.splice(0..0, load_all(&[RunsOn::CompatibleStore])?);
@@ -140,7 +148,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     notes.extend(etcd.release().and_then(outdated_table_remark));
 
     if is_local {
-        notes.extend(leave_out_impossible_restores(&mut scenarios, &prepared, args.budget).await?);
+        notes.extend(leave_out_impossible_restores(&mut scenarios, &prepared, args.budget, args.skip).await?);
     }
 
     // Only local members can be given every setting.
@@ -149,7 +157,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     // Members that differ would keep the end of a run waiting until they agree.
     let mut flags = RunFlags { out: args.out, fail_fast: true, has_only_cheap_checks: true, ..RunFlags::default() };
     // The suite does only what is safe, and whether an existing cluster can spare a member for a defragmentation shows just before a run.
-    flags.skip_unavailable_faults = scenarios.iter().any(|scenario| scenario.cluster.exists());
+    flags.skip_unavailable_faults = args.skip.skip_unavailable_faults || scenarios.iter().any(|scenario| scenario.cluster.exists());
     let judged = Judged { json: args.json, verbose: args.verbose, ..Judged::default() };
     let policy = policy(args.jobs.or_else(|| is_local.then(default_jobs)), args.budget);
     run_plan(runs, rounds, Verification { configurations, ..Verification::new(&open_bugs, notes) }, policy, &flags, &judged).await
@@ -185,12 +193,14 @@ fn in_one_line(message: &str) -> String {
     message.lines().map(str::trim).collect::<Vec<_>>().join("; ").replace(":; ", ": ")
 }
 
-/// Finds or installs `etcdutl`. If that fails, or a short budget leaves no time to build it, removes the restores and returns why.
+/// Finds or installs `etcdutl`. If a short budget leaves no time to build it, or it is missing and may be, removes the restores and
+/// returns why.
 async fn leave_out_impossible_restores(
     scenarios: &mut [Scenario],
     prepared: &Prepared,
     budget: Option<Span>,
-) -> Result<Option<String>, RunError> {
+    skip: SkipFlag,
+) -> Result<Option<String>, Failure> {
     let is_restore = |fault: &ScheduledFault| matches!(fault.inject, Inject::Restore(_));
     let Some(scenario) = scenarios.iter_mut().find(|scenario| scenario.faults.iter().any(is_restore)) else { return Ok(None) };
     let (plan, mut cluster) = (scenario.fault_plan(0), scenario.cluster.clone());
@@ -199,7 +209,11 @@ async fn leave_out_impossible_restores(
     let why = if budget.is_some_and(|budget| budget.0 < ROUND) {
         Some(format!("the budget is less than {}", Span(ROUND)))
     } else {
-        blocking(move || prepare_restores(&plan, &cluster)).await?.err().map(|error| in_one_line(&error.to_string()))
+        let why = blocking(move || prepare_restores(&plan, &cluster)).await?.err().map(|error| in_one_line(&error.to_string()));
+        if let Some(why) = &why {
+            skip.allow(&format!("restoring a snapshot cannot be tested, because {}", why.trim_end_matches('.')))?;
+        }
+        why
     };
     scenario.faults.retain(|fault| why.is_none() || !is_restore(fault));
     Ok(why.map(|why| format!("Restoring a snapshot was not tested, because {}.", why.trim_end_matches('.'))))

@@ -233,7 +233,11 @@ impl<Show: FnMut(&Record) -> ControlFlow<()>> Suite for Hunting<'_, Show> {
         hunt.started.insert(run);
         hunt.candidates.remove(&run);
         hunt.steering.started(&allowed_by(&generated));
-        let options = RunOptions { is_quiet: true, ..RunOptions::new(generated.scenario.clone(), generated.seed, Some(directory)) };
+        let options = RunOptions {
+            is_quiet: true,
+            is_wal_optional: true,
+            ..RunOptions::new(generated.scenario.clone(), generated.seed, Some(directory))
+        };
         Ok(Some(((run, generated), options)))
     }
 

@@ -181,7 +181,10 @@ impl Suite for Repetitions<'_> {
         };
         let defaults = RunOptions::new(self.tried.scenario.clone(), *seed, Some(directory.clone()));
         // Only the violation that we look for may end the load early. All checks still judge the run afterwards.
-        Ok(Some((directory, RunOptions { fail_fast: true, only_online_checks: Some(checks), is_quiet: true, ..defaults })))
+        Ok(Some((
+            directory,
+            RunOptions { fail_fast: true, only_online_checks: Some(checks), is_quiet: true, is_wal_optional: true, ..defaults },
+        )))
     }
 
     fn observe(&mut self, directory: PathBuf, ended: Ended) -> Result<ControlFlow<()>, RunError> {

@@ -86,6 +86,8 @@ pub struct RunOptions {
     pub directory: Option<PathBuf>,
     /// Whether faults that the testbed cannot inject are skipped. Otherwise such a fault causes the run to be refused.
     pub skip_unavailable_faults: bool,
+    /// Whether the run does without its record of the WAL on a machine that has no FUSE, even if it may skip no fault.
+    pub is_wal_optional: bool,
     /// Whether the load stops as soon as an online check (one that runs during the load) finds a violation.
     pub fail_fast: bool,
     /// Whether every check that can find a violation during the load runs online, and not only the cheap ones.
@@ -108,6 +110,10 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
+    fn may_skip_wal(&self) -> bool {
+        self.skip_unavailable_faults || self.is_wal_optional
+    }
+
     /// The default options, which run the whole scenario to its end.
     pub fn new(scenario: Scenario, seed: u64, directory: Option<PathBuf>) -> Self {
         Self { scenario, seed, directory, ..Self::default() }

@@ -21,8 +21,9 @@ impl PlannedRun {
 
     /// Removes what the testbed cannot do and the run is allowed to skip. Returns the names of what it removed, each with the reason.
     pub(super) fn skip_unavailable(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
+        let may_skip_wal = self.options.may_skip_wal();
         let RunOptions { scenario, seed, skip_unavailable_faults, .. } = &mut self.options;
-        let skipped = if *skip_unavailable_faults {
+        let mut skipped = if *skip_unavailable_faults {
             [scenario.leave_out_unavailable(testbed), scenario.leave_out_housekeeping(testbed)].concat()
         } else {
             scenario.leave_out_optional(testbed)
@@ -30,6 +31,9 @@ impl PlannedRun {
         if !skipped.is_empty() {
             // The run records the reduced scenario, and a rerun must generate the same plan from it. Filtering the plan would not give that.
             self.plan = scenario.scaled().fault_plan(*seed);
+        }
+        if may_skip_wal {
+            skipped.extend(scenario.leave_out_wal(testbed));
         }
         skipped
     }
@@ -94,6 +98,12 @@ impl PlannedRun {
     pub(super) fn check_capabilities(&self, testbed: &Capabilities) -> Result<(), RunError> {
         let scenario = &self.options.scenario;
         self.check_faults(testbed)?;
+        if let Some(missing) = scenario.lack_of_wal(testbed).filter(|_| !self.options.may_skip_wal()) {
+            return Err(RunError::Refused(format!(
+                "the scenario checks that etcd syncs its WAL (cluster.record_protocol), but {missing}. To run without that check, pass \
+                 --skip-unavailable-faults"
+            )));
+        }
         if scenario.load.drivers.is_some_and(|drivers| drivers > 0) && self.plan.faults.iter().any(|fault| fault.inject.restores()) {
             let problem = "load drivers would keep using the revisions from before a restore; remove load.drivers from this run";
             return Err(RunError::Refused(problem.to_owned()));

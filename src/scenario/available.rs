@@ -6,7 +6,7 @@ use ticketcd_history::run_info::RequestKind;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, trigger_available};
 use ticketcd_testbed::protocol::trigger::Trigger;
-use ticketcd_testbed::testbed::{Capabilities, Capability};
+use ticketcd_testbed::testbed::{Capabilities, Capability, MissingCapability};
 
 use super::Scenario;
 
@@ -67,6 +67,19 @@ impl Scenario {
             }
         }
         left_out
+    }
+
+    /// Why a testbed cannot record the WAL, if the scenario asks for that. An etcd that never syncs would then go unnoticed.
+    pub fn lack_of_wal(&self, testbed: &Capabilities) -> Option<MissingCapability> {
+        testbed.require(&[Capability::StorageFaults]).err().filter(|_| self.cluster.record_protocol)
+    }
+
+    /// Notes that the WAL is not checked, if the testbed cannot record it. Returns that part's name with the reason.
+    pub fn leave_out_wal(&mut self, testbed: &Capabilities) -> Option<(&'static str, Unavailable)> {
+        let name = "the check of the WAL";
+        let reason = self.lack_of_wal(testbed)?.to_string();
+        self.skipped.add(RequestKind::Load, name, &reason);
+        Some((name, reason))
     }
 
     /// Leaves out one scheduled fault, and the objectives about it.
@@ -154,7 +167,7 @@ mod tests {
 
     #[test]
     fn only_an_optional_fault_is_left_out_unasked() {
-        let mut scenario = scenario::load("rush", &[]).unwrap();
+        let mut scenario = scenario::load("rush", &["fault.3.optional=true".to_owned()]).unwrap();
         let testbed = local::CAPABILITIES.with(Capability::StorageFaults, false).with(Capability::ShapePeerLinks, false);
         let names: Vec<_> = scenario.leave_out_optional(&testbed).into_iter().map(|(name, _)| name).collect();
         assert_eq!((names, scenario.faults.len()), (vec!["power_loss"], 3));

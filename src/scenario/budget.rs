@@ -1,13 +1,10 @@
-//! A scenario within a time budget: the load is shortened to what fits, and what would happen after its new end is left out.
+//! A scenario within a time budget. A budget never removes a part of the test, so a scenario that does not fit is refused.
 
 use std::time::Duration;
 
-use itertools::Itertools;
 use ticketcd_base::settings::problem::Problem;
 use ticketcd_base::settings::units::Span;
-use ticketcd_history::run_info::RequestKind;
-use ticketcd_report::numbers::counted;
-use ticketcd_testbed::fault::settings::ScheduledFault;
+use ticketcd_testbed::fault::Plan;
 
 use super::time_scale::TimeScale;
 use super::validate::validate;
@@ -42,10 +39,15 @@ pub(super) const RECOVERY: Duration = Duration::from_secs(2);
 /// Why a scenario does not fit a budget.
 #[derive(Debug, thiserror::Error)]
 pub enum BudgetError {
-    #[error("a budget of {budget} is too short: the run takes at least {needed}")]
+    #[error("a budget of {budget} is too short: the run takes at least {needed}; pass a longer --budget")]
     TooShort { budget: Span, needed: Span },
     #[error(
-        "the load would have to be shortened to {load} to fit a budget of {budget}, which makes the scenario invalid: {}",
+        "a budget of {budget} is too short: the run takes {needed}. Pass a longer --budget, or test less with --duration {load}{}",
+        if *drops_faults { " --no-faults" } else { "" }
+    )]
+    LoadTooLong { budget: Span, needed: Span, load: Span, drops_faults: bool },
+    #[error(
+        "a budget of {budget} leaves {load} for the load, which is too short for this scenario: {}; pass a longer --budget",
         super::describe_problem(problem)
     )]
     Invalid { budget: Span, load: Span, problem: Problem },
@@ -57,46 +59,45 @@ impl Scenario {
         self.predicted_with(self.load.duration_at(self.fixed_rate().unwrap_or(ASSUMED_RATE)))
     }
 
-    /// Shortens the scenario to what fits the budget, and describes what it lost; none when all of it fits.
+    /// Checks that the scenario fits the budget. If its duration is only a time limit, as in a sale that ends at the sell-out, that limit
+    /// is lowered to what fits, and returned. A load that is not finished by then does not pass.
     ///
     /// # Errors
-    /// When not even a short load fits, or when the scenario is not valid with one.
-    pub fn fit(&mut self, budget: Span) -> Result<Option<String>, BudgetError> {
+    /// When the budget leaves too little time for the load or for one of its faults.
+    pub fn fit(&mut self, budget: Span) -> Result<Option<Span>, BudgetError> {
         // A factor that is measured later would break the budget.
         self.time_scale.take_if(|scale| *scale == TimeScale::Auto);
-        let needed = Span(self.predicted_with(LOAD_MIN));
-        if budget < needed {
-            return Err(BudgetError::TooShort { budget, needed });
-        }
         if self.predicted() <= budget.0 {
             return Ok(None);
         }
-        let time = |span: Span| super::time(span.0);
-        let to = self.longest_load(budget.0);
-        let mut lost = match self.load.total {
-            Some(_) => format!("the load is limited to {}", time(to)),
-            None => format!("the load is shortened from {} to {}", time(self.load.duration), time(to)),
-        };
-        self.load.duration = to;
-        let reason = format!("the run had to fit a budget of {}", time(budget));
-        if self.load.total.is_none() && !self.load.arrivals.is_search() {
-            self.skipped.add(RequestKind::Load, &format!("the load beyond {}", time(to)), &reason);
+        let least = self.least_load();
+        let needed = Span::seconds(self.predicted_with(least).as_secs_f64().ceil() as u64);
+        let is_limit = self.load.is_open_ended();
+        if budget < needed && (is_limit || budget.0 < self.predicted_with(LOAD_MIN)) {
+            return Err(BudgetError::TooShort { budget, needed });
         }
-        let all_objectives = self.objectives.len();
+        let load = self.longest_load(budget.0);
+        if !is_limit {
+            return Err(BudgetError::LoadTooLong { budget, needed, load, drops_faults: self.faults_end() > load.0 });
+        }
+        self.load.duration = load;
+        validate(self).map_err(|problem| BudgetError::Invalid { budget, load, problem })?;
+        Ok(Some(load))
+    }
 
-        // All that are due after the first that does not fit are left out too: faults are numbered by when they are due.
-        let too_late = self.faults.iter().filter(|fault| fault.at.0 + fault.inject.lasts() + RECOVERY > to.0);
-        if let Some(first) = too_late.map(|fault| fault.at).min() {
-            let named = |(fault, _): (ScheduledFault, _)| format!("{} at {}", fault.inject.name().replace('_', " "), time(fault.at));
-            let skipped = self.skip_faults(|fault| (fault.at >= first).then(|| reason.clone()));
-            lost.push_str(&format!("; skipped: {}", skipped.into_iter().map(named).join(", ")));
+    /// The shortest load in which everything that the scenario asks for can happen.
+    fn least_load(&self) -> Duration {
+        if !self.load.is_open_ended() {
+            return self.load.duration.0;
         }
-        let objectives = all_objectives - self.objectives.len();
-        if objectives > 0 {
-            lost.push_str(&format!("; {} about them", counted(objectives as u64, "objective")));
-        }
-        validate(self).map_err(|problem| BudgetError::Invalid { budget, load: to, problem })?;
-        Ok(Some(lost))
+        let for_total = self.fixed_rate().filter(|_| self.load.total.is_some()).map(|rate| self.load.duration_at(rate));
+        self.faults_end().max(for_total.unwrap_or_default()).max(LOAD_MIN).min(self.load.duration.0)
+    }
+
+    /// When the cluster has recovered from the last scheduled fault, at the earliest.
+    fn faults_end(&self) -> Duration {
+        let ends = Plan::due_times(&self.faults).into_iter().zip(&self.faults).map(|(due, fault)| due + fault.inject.lasts() + RECOVERY);
+        ends.max().unwrap_or_default()
     }
 
     /// How long a run takes whose load has this length, as it is written in the scenario. What a load without a fixed rate leaves to
@@ -128,6 +129,8 @@ impl Scenario {
 
 #[cfg(test)]
 mod tests {
+    use itertools::Itertools as _;
+
     use super::*;
     use crate::scenario;
 
@@ -144,41 +147,30 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_shortened_and_named() {
+    fn a_load_that_does_not_fit_is_refused_with_what_would() {
         let mut scenario = flash_sale();
-        let lost = scenario.fit(Span::seconds(60)).unwrap().unwrap();
-        assert!(scenario.predicted() <= Duration::from_secs(60));
-        let whole = flash_sale();
-        let [from, to, second, third] =
-            [whole.load.duration, scenario.load.duration, whole.faults[1].at, whole.faults[2].at].map(|span| span.0.as_secs());
-        assert_eq!(lost, format!("the load is shortened from {from} s to {to} s; skipped: partition at {second} s, pause at {third} s"));
-        assert_eq!(scenario.faults, flash_sale().faults[..1]);
+        let Err(BudgetError::LoadTooLong { needed, load, drops_faults: true, .. }) = scenario.fit(Span::seconds(60)) else { panic!() };
+        assert_eq!(scenario, flash_sale());
+        assert_eq!(flash_sale().fit(needed).unwrap(), None);
+        scenario.remove_faults();
+        scenario.load.duration = load;
+        assert_eq!(scenario.fit(Span::seconds(60)).unwrap(), None);
     }
 
     #[test]
-    fn objectives_about_faults_that_are_left_out_are_left_out_too() {
-        let mut scenario = flash_sale();
-        let objective = |phase: &str| ticketcd_base::settings::types::Objective {
-            operations_min: None,
-            abort: false,
-            metric: "purchase.response.p99".to_owned(),
-            phase: phase.into(),
-            below: Some("2s".parse().unwrap()),
-            above: None,
-        };
-        scenario.objectives = ["steady", "after fault 1", "during fault 3"].map(objective).into();
-        let lost = scenario.fit(Span::seconds(60)).unwrap().unwrap();
-        assert!(lost.ends_with("; 1 objective about them") && scenario.objectives.len() == 2, "{lost}");
+    fn a_time_limit_is_lowered_only_as_far_as_the_faults_allow() {
+        let sale = || scenario::load("sale", &["fault=[{ at = '30s', inject.kill.target = 'leader' }]".to_owned()]).unwrap();
+        let Err(BudgetError::TooShort { needed, .. }) = sale().fit(Span::seconds(45)) else { panic!() };
+        let mut fitted = sale();
+        let limit = fitted.fit(needed).unwrap().unwrap();
+        assert!(limit > Span::seconds(30) && fitted.predicted() <= needed.0, "{limit}");
+        assert_eq!(fitted.faults, sale().faults);
     }
 
     #[test]
     fn a_budget_without_time_for_a_load_is_refused_with_what_is_needed() {
-        let error = flash_sale().fit(Span::seconds(20)).unwrap_err().to_string();
-        let needed: Span = error.split_once("is too short: the run takes at least ").unwrap().1.parse().unwrap();
-        let mut scenario = flash_sale();
-        // The spike of its arrivals comes later than such a load ends.
-        assert!(scenario.fit(needed).unwrap_err().to_string().starts_with("the load would have to be shortened"));
-        assert!(Scenario::new("plain").fit(needed).is_ok());
+        let Err(BudgetError::TooShort { needed, .. }) = flash_sale().fit(Span::seconds(20)) else { panic!() };
+        assert_eq!(flash_sale().fit(needed).unwrap(), None);
     }
 
     #[test]
@@ -188,7 +180,8 @@ mod tests {
             assert!(matches!(kv(large).fit(Span::seconds(120)), Err(BudgetError::TooShort { .. })), "{large}");
         }
         let mut busy = kv("load.arrivals={constant.rate=2000}");
-        busy.fit(Span::seconds(3_600)).unwrap();
+        let Err(BudgetError::LoadTooLong { load, .. }) = busy.fit(Span::seconds(3_600)) else { panic!() };
+        busy.load.duration = load;
         assert!(busy.load.duration < Span::seconds(3_500) && (3_595..=3_600).contains(&busy.predicted().as_secs()));
     }
 

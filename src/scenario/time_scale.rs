@@ -352,7 +352,8 @@ mod tests {
         adapting.fit(Span::seconds(600)).unwrap();
         assert!(!adapting.adapts_to_machine());
         let mut slow = with("api", &["time_scale=10"]);
-        assert!(slow.fit(Span::seconds(100)).unwrap().is_some_and(|lost| lost.contains("shortened")));
+        let Err(crate::scenario::BudgetError::LoadTooLong { load, .. }) = slow.fit(Span::seconds(100)) else { panic!() };
+        slow.load.duration = load;
         assert!(slow.scaled().load.duration < Span::seconds(100) && (90..=100).contains(&slow.predicted().as_secs()));
     }
 

@@ -116,7 +116,7 @@ fn commands(action: &str) -> Vec<String> {
 #[test]
 fn the_action_tests_an_etcd_that_the_job_has_built() {
     let job = Job::new();
-    let output = job.action("quickstart", "--budget 38s\n--seed 5\n", "./bin/etcd");
+    let output = job.action("quickstart", "--budget 60s\n--seed 5\n", "./bin/etcd");
     let text = format!("{}\n{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.code(), Some(0), "{text}");
     assert!(text.starts_with("## quickstart: pass"), "{text}");
@@ -124,7 +124,8 @@ fn the_action_tests_an_etcd_that_the_job_has_built() {
         assert!(job.at("out").join(file).exists(), "{file}");
     }
     let scenario = fs::read_to_string(job.at("out/scenario.toml")).unwrap();
-    assert!(scenario.contains("Fitted into 38 s: the load is shortened") && scenario.contains("/bin/etcd"), "{scenario}");
+    assert!(scenario.contains("/bin/etcd"), "{scenario}");
+    assert!(text.contains("budget: 60 s") && text.contains("seed 5"), "{text}");
     // A second run never writes into the directory of the first, and builds nothing again.
     let again = job.action("quickstart", "", "latest");
     assert_eq!(again.status.code(), Some(64), "{}", String::from_utf8_lossy(&again.stderr));

@@ -103,5 +103,6 @@ mod verify;
 mod waivers;
 mod watches;
 mod web_shop;
+mod whole_test;
 mod workloads;
 mod wrapped_members;

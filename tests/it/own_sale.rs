@@ -82,7 +82,7 @@ fn faults_without_a_start_are_spread_over_the_sale_or_the_time() {
 
 #[test]
 fn random_faults_follow_from_the_seed_and_replace_those_of_the_scenario() {
-    let of_sale = |seed: u32| scenario(&format!("run concert --fault random --seed {seed}"))["fault"].clone();
+    let of_sale = |seed: u32| scenario(&format!("run concert --skip-unavailable-faults --fault random --seed {seed}"))["fault"].clone();
     assert_eq!(of_sale(1), of_sale(1));
     assert_ne!(of_sale(1), of_sale(2));
     assert!(of_sale(1).as_array().unwrap().iter().all(|fault| fault["when"]["event"]["sold"].is_string()));
@@ -129,13 +129,15 @@ fn the_dry_run_says_when_a_fault_will_miss_the_sale_or_its_share() {
         ("run sale --drivers 2 --fault 'kill leader'", "drivers cannot be held back"),
         ("exec exec-shop --fault 'kill leader at 5%'", "Your program's purchases cannot be held back"),
         ("run sale --tickets 10 --fault 'kill leader'", "by up to 2 tickets"),
-        ("run concert", "load.exact_shares = false"),
+        ("run concert --skip-unavailable-faults", "load.exact_shares = false"),
     ] {
         dry_run(line).expect_code(0).expect_unwrapped(warning);
     }
-    for line in
-        ["run sale --rate 10 --fault 'kill leader at 20s'", "run sale --buyers 5000 --fault 'kill leader'", "run concert --stock 500"]
-    {
+    for line in [
+        "run sale --rate 10 --fault 'kill leader at 20s'",
+        "run sale --buyers 5000 --fault 'kill leader'",
+        "run concert --skip-unavailable-faults --stock 500",
+    ] {
         let text = dry_run(line).expect_code(0).text();
         assert!(!text.contains("warning") && !text.contains("its share"), "{line}: {text}");
     }
@@ -174,7 +176,7 @@ fn what_a_flag_only_implies_gives_way_to_the_user_or_is_announced() {
 #[test]
 fn the_plan_lists_every_etcd_flag_that_applies() {
     let many: String = (1..=20).map(|number| format!(" --etcd-flag=--max-wals={number} --etcd-flag=--flag-number-{number}=1")).collect();
-    let output = dry_run(&format!("run hard-concert{many} --etcd-flag=--snapshot-count=10000"));
+    let output = dry_run(&format!("run hard-concert --skip-unavailable-faults{many} --etcd-flag=--snapshot-count=10000"));
     output.expect_code(0).expect_unwrapped("--max-wals=20 --flag-number-20=1 --snapshot-count=10000");
     assert!(!output.stdout.contains("--snapshot-count=200") && !output.stdout.contains("--max-wals=19"), "{output}");
 }

@@ -138,7 +138,7 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, projector: Opt
 
     // Where any violation will do, the first one ends the run: nobody waits for a cluster that will never agree again.
     let fail_fast = expected == Expectation::Violation(None);
-    let options = RunOptions { fail_fast, ..RunOptions::new(scenario.clone(), args.seed, args.out.clone()) };
+    let options = RunOptions { fail_fast, is_wal_optional: true, ..RunOptions::new(scenario.clone(), args.seed, args.out.clone()) };
     let finished = match projector {
         Some(projector) => projector.run(options).await?,
         None => run::run(options).await?,
