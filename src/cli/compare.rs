@@ -32,7 +32,7 @@ pub(super) struct Args {
     candidate: Vec<PathBuf>,
     /// Scenario keys or etcd flags that differ on purpose, separated by commas. Examples are cluster.election_timeout and
     /// --snapshot-count. Any other difference is still rejected. The variants of a matrix don't need this flag
-    #[arg(long, alias = "varied", value_name = "KEY", allow_hyphen_values = true)]
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     vary: Vec<String>,
     /// Compare the runs even if they differ in other ways or were disturbed
     #[arg(long)]

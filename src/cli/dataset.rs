@@ -85,7 +85,7 @@ pub struct Shop {
     users: u32,
 
     /// Take the events from this CSV or .xlsx file, which has the columns event, price, quantity and optionally ticket type
-    #[arg(long, alias = "catalog", value_name = "FILE", conflicts_with_all = ["events", "ticket_types", "stock", "price"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["events", "ticket_types", "stock", "price"])]
     catalogue: Option<PathBuf>,
 
     /// Map a column of the catalogue to your own heading, as in dataset.columns.quantity=tickets_left. You can repeat this flag

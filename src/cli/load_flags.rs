@@ -52,7 +52,7 @@ pub(super) struct LoadFlags {
     #[arg(long, allow_negative_numbers = true)]
     price: Option<String>,
     /// Sell the tickets in this CSV or .xlsx file. It needs the columns event, price and quantity
-    #[arg(long, alias = "catalog", value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     catalogue: Option<String>,
     /// Inject a fault, such as 'kill leader at 25%'. Write 'KIND TARGET [at TIME or SHARE] [for TIME]', where KIND is kill, pause,
     /// partition, power-loss, terminate or restart, and TARGET is leader, follower, any, minority, majority, all or a name such as m1. A

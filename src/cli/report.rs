@@ -24,7 +24,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     csv: Option<PathBuf>,
     /// Also export every order as CSV, with its buyer, event, tickets, amount, outcome and revision
-    #[arg(long, alias = "orders", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     orders_csv: Option<PathBuf>,
     /// Also export each member's latency, fsync and commit times, memory and database size as CSV, second by second
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]

@@ -376,9 +376,6 @@ fn waive(scenario: &mut Scenario, bugs: &[KnownBug]) {
     scenario.known.extend(all);
 }
 
-#[deprecated(note = "renamed to `GeneratedScenario`")]
-pub type Drawn = GeneratedScenario;
-
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};

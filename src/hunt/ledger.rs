@@ -132,9 +132,6 @@ impl Ledger {
     }
 }
 
-#[deprecated(note = "renamed to `HuntId`")]
-pub type Quarry = HuntId;
-
 #[cfg(test)]
 mod tests {
     use std::fs;

@@ -286,8 +286,3 @@ fn keep_scenario(directory: &Path, generated: &GeneratedScenario) -> io::Result<
     std::fs::create_dir_all(directory)?;
     std::fs::write(&path, generated.scenario.to_toml())
 }
-
-#[deprecated(note = "renamed to `generate`")]
-pub mod draw {
-    pub use super::generate::*;
-}

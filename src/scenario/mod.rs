@@ -73,9 +73,6 @@ pub(crate) use volume::{ASSUMED_RATE, Volume};
 
 pub use ticketcd_base::settings::{metric, streams, units};
 
-#[deprecated(note = "renamed to `RunKind`")]
-pub type LoadSource = RunKind;
-
 /// The scenario of the library with this name, or the one in the file at this path, with arguments of `--set` such as
 /// `load.buyers=500` applied in their order.
 ///

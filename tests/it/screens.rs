@@ -247,7 +247,7 @@ fn summary_of_an_invalid_run() {
 #[test]
 fn summary_of_a_violation() {
     let directory = tempfile::tempdir().unwrap();
-    let arguments = ["history", "generate", "--operations", "2000", "--plant", "oversell", "--out", "g"];
+    let arguments = ["history", "generate", "--operations", "2000", "--mutation", "oversell", "--out", "g"];
     command(directory.path(), &arguments).run().expect_code(0);
     for columns in WIDTHS {
         assert_snapshot!(format!("summary_of_a_violation_at_{columns}"), printed(directory.path(), &["check", "g"], columns));

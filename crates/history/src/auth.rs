@@ -114,6 +114,3 @@ pub enum AuthResponse {
 }
 
 recorded!(enum AuthResponse { 0 => Done, 1 => Status { enabled, auth_revision }, 2 => Names(value), 3 => Permissions(value) });
-
-#[deprecated(note = "renamed to `AuthResponse`")]
-pub type AuthAnswer = AuthResponse;

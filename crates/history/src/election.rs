@@ -49,6 +49,3 @@ pub enum ElectionResponse {
 }
 
 recorded!(enum ElectionResponse { 0 => Elected(value), 1 => Leader(value), 2 => Done });
-
-#[deprecated(note = "renamed to `ElectionResponse`")]
-pub type ElectionAnswer = ElectionResponse;

@@ -19,15 +19,6 @@ const TABLE_DATE: &str = "2026-12-25";
 /// The newest release of each supported line on that day, the newest line last.
 pub const NEWEST_RELEASES: [Version; 4] = [Version::new(3, 4, 45), Version::new(3, 5, 37), Version::new(3, 6, 18), Version::new(3, 7, 5)];
 
-#[deprecated(note = "use `NEWEST_RELEASES`")]
-pub const NEWEST_IN_TABLE: [(u64, u64); 4] = {
-    const ALL: &[Version] = &NEWEST_RELEASES;
-    const fn numbers(index: usize) -> (u64, u64) {
-        (ALL[index].minor as u64, ALL[index].patch as u64)
-    }
-    [numbers(0), numbers(1), numbers(2), numbers(3)]
-};
-
 /// The table's shorthand for releases, oldest first: `(5, 3)` is 3.5.3. Only [`versions`] reads it.
 type Releases = &'static [(u16, u16)];
 
@@ -557,16 +548,6 @@ impl KnownBug {
     /// The same, or else the last release that fixed it, where the line of this release never had it.
     pub fn nearest_fix(&self, version: &str) -> Option<Version> {
         self.next_fix(version).or_else(|| versions(self.fixed_in).max())
-    }
-
-    #[deprecated(note = "use `next_fix`")]
-    pub fn fixed_by(&self, version: &str) -> Option<(u64, u64)> {
-        self.next_fix(version).map(|fixed| (fixed.minor.into(), fixed.patch.into()))
-    }
-
-    #[deprecated(note = "use `nearest_fix`")]
-    pub fn fixed_in(&self, version: &str) -> Option<(u64, u64)> {
-        self.nearest_fix(version).map(|fixed| (fixed.minor.into(), fixed.patch.into()))
     }
 }
 

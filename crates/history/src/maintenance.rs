@@ -149,6 +149,3 @@ recorded!(MaintenanceStatus {
     is_learner,
     errors,
 });
-
-#[deprecated(note = "renamed to `MaintenanceResponse`")]
-pub type MaintenanceAnswer = MaintenanceResponse;

@@ -48,6 +48,3 @@ pub struct MembershipResponse {
 }
 
 recorded!(MembershipResponse { added, members });
-
-#[deprecated(note = "renamed to `MembershipResponse`")]
-pub type MembershipAnswer = MembershipResponse;

@@ -567,27 +567,6 @@ impl TxnResponse {
     }
 }
 
-#[deprecated(note = "renamed to `Response`")]
-pub type Answer = Response;
-
-#[deprecated(note = "renamed to `ResponseBody`")]
-pub type AnswerBody = ResponseBody;
-
-#[deprecated(note = "renamed to `TxnResponse`")]
-pub type TxnAnswer = TxnResponse;
-
-#[deprecated(note = "renamed to `ResponseOp`")]
-pub type TxnAnswerBody = ResponseOp;
-
-#[deprecated(note = "renamed to `RangeResponse`")]
-pub type RangeAnswer = RangeResponse;
-
-#[deprecated(note = "renamed to `Compare`")]
-pub type Guard = Compare;
-
-#[deprecated(note = "renamed to `CompareTarget`")]
-pub type GuardTarget = CompareTarget;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,12 +17,6 @@ impl QuotesLogs for Anomaly {
     }
 }
 
-#[deprecated(note = "renamed to `KnownBug`")]
-pub type KnownDefect = KnownBug;
-
-#[deprecated(note = "renamed to `FollowOnFailures`")]
-pub type Aftermath = FollowOnFailures;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -44,8 +44,3 @@ pub(crate) mod testing {
         finding_of(record, check).into_iter().flat_map(|finding| finding.anomalies).map(|group| group.kind).collect()
     }
 }
-
-#[deprecated(note = "renamed to `known_bugs`")]
-pub mod known_defects {
-    pub use super::known_bugs::*;
-}

@@ -31,9 +31,6 @@ mod shop;
 
 pub use background::BackgroundClients;
 pub use drive::Load;
-// Deprecated: renamed to `LoadGenerator`. A trait cannot have an alias that warns.
-#[doc(hidden)]
-pub use generator::LoadGenerator as Generator;
 pub use generator::{Counts, Interval, LoadGenerator, ShedQueue};
 pub use housekeeping::Housekeeping;
 pub use share::Share;

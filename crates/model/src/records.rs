@@ -94,9 +94,6 @@ pub struct HallRecord {
     pub is_open: bool,
 }
 
-#[deprecated(note = "renamed to `HallRecord`")]
-pub type Hall = HallRecord;
-
 /// The value of `seat:{event}:{type}:{number}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seat {

@@ -34,13 +34,3 @@ pub use rendering::conclusion::{self, headline};
 pub use rendering::files::{PAGE, write};
 pub use rendering::html::{STYLE, SaleChart};
 pub use rendering::summary::markdown;
-
-#[deprecated(note = "renamed to `environment_failures`")]
-pub mod obstacles {
-    pub use super::environment_failures::*;
-}
-
-#[deprecated(note = "renamed to `coverage_points`")]
-pub mod situations {
-    pub use super::coverage_points::*;
-}

@@ -34,7 +34,7 @@ pub struct Args {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Plant this bug in the history. `--mutation list` prints the choices
-    #[arg(long, alias = "plant", value_name = "NAME", value_parser = offered::mutation(), hide_possible_values = true)]
+    #[arg(long, value_name = "NAME", value_parser = offered::mutation(), hide_possible_values = true)]
     mutation: Option<String>,
     /// Purchase strategy: optimistic, sharded, seats, hold, lock or fenced-lock [default: the one that the mutation needs]
     #[arg(long, value_name = "NAME", value_parser = offered::synthetic_strategy(), hide_possible_values = true)]

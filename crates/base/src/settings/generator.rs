@@ -56,6 +56,3 @@ impl<'a> Generator<'a> {
         (exponent.exp().round() as u32).clamp(least, most)
     }
 }
-
-#[deprecated(note = "renamed to `Generator`")]
-pub type Draws<'a> = Generator<'a>;

@@ -14,8 +14,3 @@ pub mod types;
 pub mod units;
 
 pub use suggest::{did_you_mean, nearest};
-
-#[deprecated(note = "renamed to `generator`")]
-pub mod draws {
-    pub use super::generator::*;
-}

@@ -480,6 +480,3 @@ impl KeepAlive {
         *self == Self::default()
     }
 }
-
-#[deprecated(note = "renamed to `Watchers`")]
-pub type Boards = Watchers;

@@ -113,9 +113,6 @@ impl Pages {
     }
 }
 
-#[deprecated(note = "renamed to `InvalidResponse`")]
-pub type Misfit = InvalidResponse;
-
 #[cfg(test)]
 mod tests {
     use ticketcd_history::request::{KeyValue, Put};

@@ -108,6 +108,3 @@ fn last_revision(events: &[WatchEvent]) -> Revision {
     debug_assert!(!events.is_empty(), "a message without events is a progress notification");
     events.iter().map(|event| event.kv.mod_revision).max().unwrap_or(0)
 }
-
-#[deprecated(note = "renamed to `InvalidResponse`")]
-pub type Misfit = InvalidResponse;

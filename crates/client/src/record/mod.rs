@@ -17,9 +17,3 @@ pub use pauses::PauseWatch;
 pub use recorder::{DriverQueue, Reader, Recorder, RecorderError};
 pub use sink::Sink;
 pub use state::{Restores, RunState};
-
-#[deprecated(note = "renamed to `OutstandingCalls`")]
-pub type Unanswered = OutstandingCalls;
-
-#[deprecated(note = "renamed to `DriverQueue`")]
-pub type Lane = DriverQueue;

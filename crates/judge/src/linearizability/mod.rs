@@ -208,6 +208,3 @@ pub fn check_with_evidence<M: Model>(model: &M, histories: &[History<M::Action>]
     let broken = outcome.history.filter(|_| outcome.decision == Decision::NotLinearizable);
     Outcome { evidence: broken.and_then(|history| Evidence::find(model, &histories[history].operations, limits)), ..outcome }
 }
-
-#[deprecated(note = "renamed to `Decision`")]
-pub type Answer = Decision;

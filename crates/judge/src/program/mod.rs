@@ -453,8 +453,3 @@ fn ranges_read<'call>(request: &'call Request, response: &'call Response) -> Vec
         _ => Vec::new(),
     }
 }
-
-#[deprecated(note = "renamed to `swimlanes`")]
-pub mod lanes {
-    pub use super::swimlanes::*;
-}

@@ -116,12 +116,3 @@ fn merge_close_spans(mut spans: Vec<SwimlaneSpan>, resolution: f64) -> Vec<Swiml
     }
     joined
 }
-
-#[deprecated(note = "renamed to `Swimlane`")]
-pub type Lane = Swimlane;
-
-#[deprecated(note = "renamed to `SwimlaneRow`")]
-pub type LaneRow = SwimlaneRow;
-
-#[deprecated(note = "renamed to `SwimlaneSpan`")]
-pub type LaneSpan = SwimlaneSpan;

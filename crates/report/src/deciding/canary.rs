@@ -184,9 +184,6 @@ pub fn canary_schema() -> serde_json::Value {
     schemars::schema_for!(CanaryResult).to_value()
 }
 
-#[deprecated(note = "renamed to `BugResult`")]
-pub type DefectResult = BugResult;
-
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;

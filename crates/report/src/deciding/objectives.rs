@@ -18,13 +18,6 @@ pub use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 /// An objective about the whole load is not met by a smaller part of it than this.
 const LOAD_SHARE_MIN: f64 = 0.5;
 
-/// The two parts of a phase such as `during fault 2`: the first word, and the fault's number from 1.
-#[deprecated(note = "match on `Period::Fault`")]
-pub fn fault_of_phase(phase: &str) -> Option<(&str, usize)> {
-    let (when, number) = phase.split_once(" fault ")?;
-    Some((when, number.parse().ok().filter(|number| *number > 0)?))
-}
-
 /// Compares every objective to what was measured.
 pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[LatencyLine]) -> Vec<ObjectiveResult> {
     judge_for(Amounts::default(), objectives, statistics, latency)

@@ -484,9 +484,6 @@ impl CoveragePoints {
     }
 }
 
-#[deprecated(note = "renamed to `CoveragePoint`")]
-pub type Situation = CoveragePoint;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -153,12 +153,6 @@ pub(crate) struct Stopped<'run> {
     pub(crate) of_operations: Option<(Purpose, u64)>,
 }
 
-#[deprecated(note = "renamed to `EnvironmentFailure`")]
-pub type Obstacle = EnvironmentFailure;
-
-#[deprecated(note = "renamed to `EnvironmentFailures`")]
-pub type Obstacles = EnvironmentFailures;
-
 #[cfg(test)]
 mod tests {
     use ticketcd_history::MemberIndex;

@@ -359,12 +359,6 @@ fn summarize(operation: Timed, phase: &Period, clock: Clock, distribution: &Dist
     }
 }
 
-#[deprecated(note = "renamed to `PercentileDistribution`")]
-pub type Spectrum = PercentileDistribution;
-
-#[deprecated(note = "renamed to `PercentilePoint`")]
-pub type SpectrumPoint = PercentilePoint;
-
 #[cfg(test)]
 mod tests {
     use ticketcd_history::Nanos;

@@ -129,6 +129,3 @@ impl Order {
         }
     }
 }
-
-#[deprecated(note = "renamed to `BuyerState`")]
-pub type StockCache = BuyerState;

@@ -61,6 +61,3 @@ pub use settings::Scope;
 pub use table::*;
 pub use target::{Aim, Claim, ResolvedTarget};
 pub use turns::Interference;
-
-#[deprecated(note = "renamed to `FaultGenerator`")]
-pub type Draws<'a> = FaultGenerator<'a>;

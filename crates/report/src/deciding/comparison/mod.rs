@@ -226,6 +226,3 @@ fn decide_with(
 pub fn comparison_schema() -> serde_json::Value {
     schemars::schema_for!(Comparison).to_value()
 }
-
-#[deprecated(note = "renamed to `Mismatch`")]
-pub type Obstacle = Mismatch;

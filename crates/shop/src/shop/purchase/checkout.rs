@@ -168,11 +168,6 @@ impl<'a> Checkout<'a> {
         self.attempts < attempts_max && (self.attempts == 0 || !self.caller.sink().interrupted().is_cancelled())
     }
 
-    #[deprecated(note = "renamed to `next_attempt`")]
-    pub async fn decide<T>(&mut self, retries: RetryPolicy, work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
-        self.next_attempt(retries, work_out).await
-    }
-
     /// Pauses if the last conflicts show an overload, and returns whether it did. The cached stock is dropped, since it will be stale.
     async fn wait_out_overload(&mut self, retries: RetryPolicy) -> bool {
         let Some(limit) = retries.overload_pause(self.conflicts_took) else { return false };

@@ -32,15 +32,3 @@ pub use fenced_lock::Stall;
 pub use seats::hall::LISTED_SEATS_MAX;
 pub use strategy::*;
 pub use table::*;
-
-#[deprecated(note = "renamed to `Receipt`")]
-pub type Sale = Receipt;
-
-#[deprecated(note = "renamed to `TxnOutcome`")]
-pub type Answered = TxnOutcome;
-
-#[deprecated(note = "renamed to `StrategyGenerator`")]
-pub type StrategyDraws<'a> = StrategyGenerator<'a>;
-
-#[deprecated(note = "renamed to `BuyerState`")]
-pub type StockCache = BuyerState;

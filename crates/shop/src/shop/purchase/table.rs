@@ -132,11 +132,6 @@ impl Strategy {
         self.kind().checks_it_may_fail(self.retry() == Retry::Blind)
     }
 
-    #[deprecated(note = "use `checks_it_may_fail`")]
-    pub fn fails_by_design(&self) -> Vec<&'static str> {
-        self.checks_it_may_fail().iter().map(CheckName::as_str).collect()
-    }
-
     /// Its settings by their keys in a scenario.
     pub fn settings(&self) -> Map<String, Value> {
         json!(self)[self.name()].as_object().cloned().unwrap_or_default()
