@@ -3,6 +3,8 @@
 //! A record can appear long after its buyer gave up, and can be repeated or overwritten at any time, so no order is final before the
 //! history ends. The facts about the orders are therefore sorted on disk, and joined at the end.
 
+mod web_shop;
+
 use std::collections::BTreeMap;
 
 use itertools::Itertools as _;
@@ -19,6 +21,7 @@ use ticketcd_judge::shop::changes::{ShopChange, ShopChanges};
 use ticketcd_model::Cents;
 use ticketcd_model::records::Purchase;
 
+use self::web_shop::WebShopBooks;
 use crate::measuring::operations::Operations;
 use crate::measuring::orders::OrderResult;
 
@@ -42,7 +45,7 @@ pub(crate) struct Order {
     pub(crate) prices: BTreeMap<String, Cents>,
     /// The seats of each ticket type in its records. For a cancellation, these are the seats that it gave back.
     pub(crate) seats: BTreeMap<String, Vec<u32>>,
-    /// A web shop's records cannot be joined with its orders, so `tickets`, `cents` and `prices` are those of its confirmation.
+    /// Whether `tickets`, `cents` and `prices` are those of a web shop's response, and not of records.
     pub(crate) is_by_answer: bool,
     pub(crate) is_unknown: bool,
     /// The idempotency key that a web shop received.
@@ -111,8 +114,8 @@ pub(crate) struct Orders {
     pub(crate) events: FxHashMap<String, [String; 4]>,
     /// The id by which a web shop knows each event.
     pub(crate) sent_events: FxHashMap<String, String>,
-    /// The prices of a web shop, by event and ticket type.
-    list_prices: Option<FxHashMap<(String, String), Cents>>,
+    /// Present if the orders went to a web shop.
+    books: Option<WebShopBooks>,
     /// The parts of this run's orders, by order.
     parts: Sorter<Order>,
     /// Whole orders, by time.
@@ -125,18 +128,14 @@ impl<'run> OrderBook<'run> {
             surviving: (!restores.is_empty()).then(|| Timeline::after(restores)),
             changes: ShopChanges::new(info),
             operations: Operations::default(),
-            orders: Orders {
-                run_tag: info.run_tag.clone(),
-                list_prices: info.sources().api.map(|_| FxHashMap::default()),
-                ..Orders::default()
-            },
+            orders: Orders { run_tag: info.run_tag.clone(), books: info.sources().api.map(WebShopBooks::new), ..Orders::default() },
         }
     }
 
     pub(crate) fn observe(&mut self, events: &[Event]) {
         // A restore rolls back the purchase records, but the buyers keep their receipts.
         events.iter().for_each(|event| self.observe_buyers(event));
-        if self.orders.list_prices.is_some() {
+        if self.orders.books.as_ref().is_some_and(|books| !books.are_in_etcd()) {
             return;
         }
         let surviving = self.surviving.as_mut().map(|timeline| timeline.rewrite(events));
@@ -169,8 +168,10 @@ impl<'run> OrderBook<'run> {
                 self.orders.add_part(*order, Order { key: Some(key.to_text()), ..Order::default() });
             }
             Event::WebShop(event) => {
-                if let (WebShopEvent::Offered(offer), Some(prices)) = (&**event, &mut self.orders.list_prices) {
-                    prices.insert((offer.event.to_text(), offer.kind.to_text()), Cents(offer.price_cents));
+                if let Some((key, entry)) = self.orders.books.as_mut().and_then(|books| books.observe(event)) {
+                    self.orders.add_part(key, entry);
+                }
+                if let WebShopEvent::Offered(offer) = &**event {
                     self.orders.events.entry(offer.event.to_text()).or_default()[0].clone_from(&offer.event_name);
                     let sent = offer.sent_as.as_ref().filter(|sent| !sent.event.is_empty());
                     self.orders.sent_events.extend(sent.map(|sent| (offer.event.to_text(), sent.event.clone())));
@@ -188,6 +189,9 @@ impl<'run> OrderBook<'run> {
         for (_, parts) in &std::mem::take(&mut orders.parts).sorted().chunk_by(|(key, _)| *key) {
             orders.add_whole(parts.map(|(_, part)| part).fold(Order::default(), Order::merge));
         }
+        for rest in orders.books.take().into_iter().flat_map(WebShopBooks::into_rest) {
+            orders.add_whole(rest);
+        }
         orders
     }
 }
@@ -203,6 +207,10 @@ impl Orders {
                 for (purchases, sign) in [(added, 1), (removed, -1)] {
                     for purchase in purchases {
                         let record = Order { revision: Some(revision), ..of_record(purchase, sign, at, &user, &event) };
+                        if let Some(books) = &mut self.books {
+                            books.add_stored(&record, sign);
+                            continue;
+                        }
                         match OrderKey::in_run(&self.run_tag, &record.request.id) {
                             Some(key) => self.add_part(key, record),
                             // Other sellers' ids may be missing or repeat, so their records are not joined.
@@ -220,14 +228,8 @@ impl Orders {
     }
 
     fn add_whole(&mut self, mut order: Order) {
-        order.is_by_answer = self.list_prices.is_some();
-        if let (Some(prices), Some(OrderResult::Sold)) = (&self.list_prices, order.result) {
-            for (kind, quantity) in &order.request.quantities {
-                let price = prices.get(&(order.request.event.clone(), kind.clone())).copied().unwrap_or_default();
-                (order.tickets, order.cents) =
-                    (order.tickets.saturating_add(*quantity), order.cents.saturating_add(price.times(*quantity)));
-                order.prices.insert(kind.clone(), price);
-            }
+        if let Some(books) = &mut self.books {
+            books.settle(&mut order);
         }
         self.by_time.push(order.request.at.cast_signed(), order);
     }
