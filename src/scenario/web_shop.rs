@@ -5,7 +5,7 @@ use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_load::table::Workload;
 
 use super::Scenario;
-use super::types::{Load, Mix};
+use super::types::{Load, Mix, ScheduledFault};
 
 pub(super) fn check(scenario: &Scenario) -> Checked {
     let Scenario { shop: Some(shop), load, dataset, program, .. } = scenario else { return Ok(()) };
@@ -32,12 +32,8 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
     let types = dataset.ticket_types.max(if scarce.events > 0 { scarce.ticket_types } else { 0 });
     let (key, problem, help) = if scenario.faults.iter().any(|fault| fault.inject.restores()) {
         ("fault", "a restore would take back orders that the shop has confirmed", "remove that fault")
-    } else if info.accepts_orders && scenario.follows_sale() {
-        (
-            "shop.buy.accepted",
-            "accepted orders don't show how far the sale has come",
-            "give each fault a time, and remove load.ends_sold_out",
-        )
+    } else if info.accepts_orders && scenario.faults.iter().any(ScheduledFault::waits_for_sale) {
+        ("shop.buy.accepted", "accepted orders don't show how far the sale has come", "give each fault a time")
     } else if info.uses_keys && shop.create_event.is_some() {
         ("shop.create_event", "with program.sells, ticketcd writes the events itself", "remove one of the two")
     } else if has_names && (is_listed || info.uses_keys) {

@@ -52,7 +52,8 @@ pub struct Load {
     /// faults stop when the fault schedule ends.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ends_with_faults: bool,
-    /// End the load when every ticket is sold. `duration` then becomes an upper limit.
+    /// End the load when every ticket is sold. `duration` and `total` then become upper limits, and a sale that has not sold out by then
+    /// cannot pass.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ends_sold_out: bool,
     /// Hold purchases back so that a fault with `when.event.sold` comes at its share, however large the crowd is. With `false`, the fault

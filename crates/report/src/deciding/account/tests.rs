@@ -195,6 +195,19 @@ fn a_load_that_ends_before_its_duration_or_total_is_marked_whatever_stopped_it()
 }
 
 #[test]
+fn a_sale_that_is_to_sell_out_is_unknown_unless_it_did() {
+    let statistics = statistics(&[]);
+    let verdict = |sold, types_sold_out, total| {
+        let tickets = Some(TicketsResult { stock: 5, sold, types: 1, types_sold_out, types_sold_out_in_faults: 0 });
+        let result = RunResult { tickets, ..RunResult::default() };
+        let amounts = Amounts { ends_sold_out: true, total, ..Amounts::default() };
+        entries((&result).into(), &statistics, amounts)[0].verdict()
+    };
+    assert_eq!([verdict(4, 0, None), verdict(4, 0, Some(0))], [Some(Unknown); 2]);
+    assert_eq!([verdict(5, 1, None), verdict(4, 1, None)], [None; 2]);
+}
+
+#[test]
 fn a_sale_that_a_recount_shows_as_sold_out_has_not_stalled() {
     let mut statistics = statistics(&[]);
     statistics.stopped = Some(LoadStopped::Stalled { waited: 10_000 * MS });
