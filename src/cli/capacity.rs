@@ -52,7 +52,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         return Err(Failure::usage("`capacity` searches for the rate itself; to compare fixed rates, use `ticketcd run --vary rate=A,B`"));
     }
     let name = scenario.as_deref().unwrap_or(SHOP);
-    let Scenario { load, objectives, .. } = scenario::load(name, &[])?;
+    let Scenario { load, objectives, .. } = scenario::load_for_reading(name, &[], |_| {})?;
     // The search has no faults, and it misses objectives on purpose.
     let own = objectives.into_iter().filter(|own| own.phase.fault().is_none()).map(|own| Objective { abort: false, ..own });
     let mut own = own.map(toml::Table::try_from).collect::<Result<Vec<_>, _>>().map_err(|error| Failure::Usage(error.to_string()))?;

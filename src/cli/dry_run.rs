@@ -23,7 +23,7 @@ pub(super) async fn execute(
     let mut total = RunTime::default();
     for options in variants {
         let dry_run = run::dry_run(options).await?;
-        advice.extend(dry_run.scenario.advice_for(&dry_run.kind));
+        advice.extend(dry_run.scenario.advice());
         warnings.extend(dry_run.scenario.warnings(&dry_run.kind));
         total.add(dry_run.scenario.run_time(), repetitions);
         first.get_or_insert(dry_run);

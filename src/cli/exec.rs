@@ -84,7 +84,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     overrides.extend(args.instances.map(|instances| Override::new("program.instances", i64::from(instances))));
     let name = args.scenario.as_deref().unwrap_or(if args.instances.is_some() { "exec-instances" } else { "exec" });
     let mut has_buyers = true;
-    let scenario = scenario::load_adjusted(name, &overrides, |scenario| {
+    let scenario = scenario::load_for_exec(name, &overrides, |scenario| {
         args.changes.extend(scenario);
         // So that `--set 'fault=[]'` is enough for a short program.
         scenario.load.ends_with_faults &= !scenario.faults.is_empty();

@@ -35,7 +35,7 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
             // The file is validated first: errors are reported instead of printing it.
             let is_for_program = scenario::Source::is_built_in(&scenario) && scenario.starts_with("exec");
             let overrides = changes.overrides(super::run::new_seed(), is_for_program)?;
-            let loaded = scenario::load_adjusted(&scenario, &overrides, |scenario| changes.adjust(scenario))?;
+            let loaded = scenario::load_for_reading(&scenario, &overrides, |scenario| changes.adjust(scenario))?;
             if resolved || changes.no_faults || !overrides.is_empty() {
                 print(&loaded.to_resolved_toml())
             } else {

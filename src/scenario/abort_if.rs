@@ -9,6 +9,7 @@ use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::Bound;
 
 use super::Scenario;
+use super::validate::effect::{Sender, measurable};
 use super::validate::validate;
 
 /// A condition of `--abort-if` that cannot be used.
@@ -24,7 +25,7 @@ impl Scenario {
     /// Adds the objective that a metric stays below a bound, and ends the load as soon as it does not.
     ///
     /// # Errors
-    /// When the condition is malformed, or its metric is not known during the load.
+    /// When the condition is malformed, or its metric is not known during the load or is not one of this load.
     pub fn abort_if(&mut self, condition: &str) -> Result<(), ConditionError> {
         let malformed = || ConditionError::Malformed(condition.to_owned());
         let (metric, bound) = condition.split_once('>').or_else(|| condition.split_once(" above ")).ok_or_else(malformed)?;
@@ -32,7 +33,8 @@ impl Scenario {
         let metric = metric.trim().to_owned();
         let phase = Period::Steady;
         self.objectives.push(Objective { metric, phase, below: Some(below), above: None, operations_min: None, abort: true });
-        validate(self).map_err(|problem| ConditionError::Invalid { condition: condition.to_owned(), problem })
+        let checked = validate(self).and_then(|()| measurable(self, Sender::of(self, false), self.objectives.len() - 1));
+        checked.map_err(|problem| ConditionError::Invalid { condition: condition.to_owned(), problem })
     }
 }
 
@@ -53,7 +55,7 @@ mod tests {
         for condition in ["p99", "purchase.response.p99>soon"] {
             assert!(scenario.clone().abort_if(condition).unwrap_err().to_string().contains("is not a valid condition"), "{condition}");
         }
-        for condition in ["purchases_per_second>5", "purchase.response.p99>5%", "nothing>1s"] {
+        for condition in ["purchases_per_second>5", "purchase.response.p99>5%", "nothing>1s", "put.response.p99>1s"] {
             assert!(scenario.clone().abort_if(condition).unwrap_err().to_string().starts_with("--abort-if"), "{condition}");
         }
     }

@@ -1,21 +1,14 @@
 //! Settings of a scenario that are allowed, but probably not intended. None is an error: the scenario runs.
 
-use ticketcd_base::settings::metric::{Metric, Timed};
-use ticketcd_history::annotation::Purpose;
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_load::table::Workload;
 use ticketcd_shop::shop::purchase::Retry;
 
-use super::{RunKind, Scenario};
+use super::Scenario;
 
 impl Scenario {
     /// Warnings for the author of the scenario, in sentences that name what to set instead.
     pub fn advice(&self) -> Vec<String> {
-        self.advice_for(&RunKind::Workload)
-    }
-
-    /// The same for any kind of run. A user's program decides for itself which operations there are.
-    pub fn advice_for(&self, kind: &RunKind) -> Vec<String> {
         let mut advice: Vec<String> = self.cluster.advice().into_iter().collect();
         let load = &self.load;
         if load.timeout < self.cluster.effective_election_timeout() {
@@ -32,7 +25,6 @@ impl Scenario {
                 load.duration, too_short.reason, too_short.enough
             ));
         }
-        advice.extend(self.unmeasurable_objective().filter(|_| *kind == RunKind::Workload));
         let is_about_speed = self.faults.is_empty() && self.random_faults.is_none();
         if is_about_speed && matches!(&load.workload, Workload::Coordination(locks) if locks.hold.is_none()) {
             advice.push(
@@ -88,41 +80,6 @@ impl Scenario {
         }
         advice
     }
-
-    /// Points out the first objective on an operation that the load lacks. Such a run can only end with the verdict "unknown".
-    fn unmeasurable_objective(&self) -> Option<String> {
-        let (metric, lacking) = self.objectives.iter().find_map(|objective| {
-            let purpose = match objective.metric.parse().ok()? {
-                Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. } => match operation {
-                    Timed::All(purpose) if !operation.is_housekeeping() => purpose,
-                    Timed::SoldPurchase => Purpose::Purchase,
-                    _ => return None,
-                },
-                Metric::PurchasesPerSecond | Metric::ConflictShare => Purpose::Purchase,
-                _ => return None,
-            };
-            (!self.may_send(purpose)).then_some((&objective.metric, purpose))
-        })?;
-        let lacking =
-            if lacking == Purpose::Purchase { "purchases".to_owned() } else { format!("{} operations", Timed::All(lacking).name()) };
-        Some(format!(
-            "The load makes no {lacking}, so {metric} cannot be measured. Use a metric such as {}.response.p99.",
-            self.load.workload_settings().main_operation()
-        ))
-    }
-
-    fn may_send(&self, purpose: Purpose) -> bool {
-        let weights = self.load.workload_settings().weights();
-        let is_in_mix = |name: &str| weights.iter().any(|(listed, weight)| *listed == name && *weight > 0);
-        match (&self.load.workload, purpose) {
-            // The shop's mix lists its watchers as `watch`, but their metrics begin with `board`.
-            (Workload::Shop, Purpose::Watcher) => is_in_mix("watch"),
-            (Workload::Shop, Purpose::Watch) => false,
-            // These two take the place of an operation that finds nothing to work on.
-            (Workload::Shop, Purpose::Purchase) | (Workload::Kubernetes(_), Purpose::Create) => true,
-            _ => is_in_mix(&Timed::All(purpose).name()),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -156,17 +113,6 @@ mod tests {
     }
 
     #[test]
-    fn an_objective_on_any_operation_of_the_mix_needs_none() {
-        for embedded in super::super::library() {
-            let scenario = super::super::parse(embedded.name, embedded.text).unwrap();
-            let purposes =
-                Metric::OPERATIONS.into_iter().filter_map(|timed| if let Timed::All(purpose) = timed { Some(purpose) } else { None });
-            let in_mix = scenario.load.workload_settings().weights().iter().filter(|(_, weight)| *weight > 0).count();
-            assert!(purposes.filter(|purpose| scenario.may_send(*purpose)).count() >= in_mix, "{}", embedded.name);
-        }
-    }
-
-    #[test]
     fn each_doubtful_setting_is_named_with_what_to_set_instead() {
         let given = [
             (advice(|scenario| scenario.load.strategy = optimistic(Retry::Blind)), "twice", "same-guard"),
@@ -178,9 +124,6 @@ mod tests {
             (loaded("kv", "load.workload={ coordination = {} }").advice(), "hold each lock", "coordination.hold"),
             (loaded("kv", "load.workload={ coordination = { hold = '250ms' } }").advice(), "may time out", "coordination.lease_ttl"),
             (loaded("demo-faults", "load.duration=7s").advice(), "fault 2 (partition) starts at 8s", "load.duration"),
-            (loaded("kv", "objective=[{ metric = 'purchases_per_second', above = 1 }]").advice(), "no purchases", "put.response.p99"),
-            (loaded("kv", "objective=[{ metric = 'list.response.p99', below = '1s' }]").advice(), "no list operations", "put.response"),
-            (loaded("rush", "objective=[{ metric = 'members.put.service.max', below = '1s' }]").advice(), "no put operations", "purchase."),
         ];
         for (advice, what, instead) in given {
             let [sentence] = advice.as_slice() else { panic!("{what}: {advice:?}") };

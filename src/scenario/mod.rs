@@ -77,7 +77,8 @@ pub use ticketcd_base::settings::{metric, streams, units};
 /// `load.buyers=500` applied in their order.
 ///
 /// # Errors
-/// When there is no such scenario, when it cannot be read, or when it, or an override, has a key or value that is not allowed.
+/// When there is no such scenario, when it cannot be read, or when it, or an override, has a key or value that is not allowed or
+/// would have no effect.
 pub fn load(name_or_path: &str, set: &[String]) -> Result<Scenario, ScenarioError> {
     load_with(name_or_path, &Override::parse_all(set)?)
 }
@@ -95,6 +96,41 @@ pub fn load_with(name_or_path: &str, overrides: &[Override]) -> Result<Scenario,
 /// # Errors
 /// As for [`load`].
 pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
+    load_for(Use::Run, name_or_path, overrides, adjust)
+}
+
+/// Like [`load_adjusted`], for a run with a user's program.
+pub(crate) fn load_for_exec(
+    name_or_path: &str,
+    overrides: &[Override],
+    adjust: impl FnOnce(&mut Scenario),
+) -> Result<Scenario, ScenarioError> {
+    load_for(Use::Exec, name_or_path, overrides, adjust)
+}
+
+/// Like [`load_adjusted`], for a scenario that is not run as it is. Any of its settings may therefore still have an effect.
+pub(crate) fn load_for_reading(
+    name_or_path: &str,
+    overrides: &[Override],
+    adjust: impl FnOnce(&mut Scenario),
+) -> Result<Scenario, ScenarioError> {
+    load_for(Use::Reading, name_or_path, overrides, adjust)
+}
+
+/// What a command does with a scenario.
+#[derive(Clone, Copy, PartialEq)]
+enum Use {
+    Run,
+    Exec,
+    Reading,
+}
+
+fn load_for(
+    purpose: Use,
+    name_or_path: &str,
+    overrides: &[Override],
+    adjust: impl FnOnce(&mut Scenario),
+) -> Result<Scenario, ScenarioError> {
     let source = Source::find(name_or_path)?;
     let overrides = &implied::applying(&source, &fault_flags::expand(&source, name_or_path, overrides)?);
     let adjust = |scenario: &mut Scenario| {
@@ -104,6 +140,9 @@ pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl Fn
     };
     let mut scenario = overrides::load(&source, overrides, adjust)?.with_catalogue_read(name_or_path, overrides)?;
     sale::refuse_rival_flags(overrides)?;
+    if purpose != Use::Reading {
+        validate::effect::check(&scenario, purpose == Use::Exec, &source, overrides)?;
+    }
     sale::announce_replaced_stock(&source, &scenario);
     if !source.is_users_own() {
         scenario.fit_to_crowd(&source, overrides);

@@ -7,6 +7,7 @@ use itertools::Itertools;
 use ticketcd_base::printable::shell;
 use ticketcd_base::settings::problem::Problem;
 use ticketcd_base::settings::types::Dataset;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::announce_once;
 use toml::de::DeTable;
 use toml::{Table, Value};
@@ -197,6 +198,16 @@ impl Override {
         self.value.is_some() && self.path.starts_with(key)
     }
 
+    /// Whether it switches its key off, and so asks for nothing.
+    pub(super) fn is_off(&self) -> bool {
+        self.value.as_ref().is_none_or(is_off)
+    }
+
+    /// Whether other variants of a matrix have another value in its place.
+    pub(super) fn is_varied(&self) -> bool {
+        self.typed.as_deref().is_some_and(|typed| typed.starts_with("--vary ") || typed.starts_with("--with "))
+    }
+
     /// Advice for a rejected value that looks like several values.
     fn advice_to_vary(&self) -> Option<String> {
         let text = self.value.as_ref()?.as_str()?;
@@ -275,6 +286,18 @@ fn remove(document: &mut Value, steps: &[&str]) {
             None => {}
         },
         _ => {}
+    }
+}
+
+/// Whether a value is false, zero or empty.
+pub(super) fn is_off(value: &Value) -> bool {
+    match value {
+        Value::Boolean(is_on) => !is_on,
+        Value::Integer(number) => *number == 0,
+        Value::String(text) => text.is_empty() || text.parse::<Span>().is_ok_and(|span| span.0.is_zero()),
+        Value::Array(list) => list.is_empty(),
+        Value::Table(table) => table.is_empty(),
+        Value::Float(_) | Value::Datetime(_) => false,
     }
 }
 
@@ -414,7 +437,7 @@ fn explain(mut problem: Problem, scenario: &Scenario, source: &Source, overrides
 }
 
 /// The scenario with the overrides, when their types are right.
-fn document(source: &Source, overrides: &[Override]) -> Result<Value, ScenarioError> {
+pub(super) fn document(source: &Source, overrides: &[Override]) -> Result<Value, ScenarioError> {
     let mut document = Value::Table(toml::from_str(&source.text).map_err(|error| ScenarioError::new(error.message()))?);
     // Overrides use the name `buyers`, which must replace the file's value under either name.
     if let Some(load) = document.get_mut("load").and_then(Value::as_table_mut)

@@ -109,7 +109,7 @@ pub(super) fn refuse_rival_flags(overrides: &[Override]) -> Result<(), ScenarioE
     Err(ScenarioError::new(format!("{tickets} and {stock} both set the number of tickets")).help(Some(help.to_owned())))
 }
 
-/// Tells the user if `tickets` replaces the `stock` in their file. This is not an error, because earlier runs saved both keys.
+/// Tells the user if `tickets` replaces the `stock` in their file. That happens with a flag, and in the scenarios that earlier runs saved.
 pub(super) fn announce_replaced_stock(source: &Source, scenario: &Scenario) {
     if let Some(tickets) = scenario.dataset.tickets
         && source.is_users_own()

@@ -41,8 +41,8 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reaches: Vec<CoveragePoint>,
     /// Multiplies every time in the scenario and divides every rate, for a machine that is too slow for them as written. `auto` measures the
-    /// machine before the run. The key is ignored if you set a time or a rate on the command line. `auto` is also ignored with objectives,
-    /// and with the `--budget` of `run`.
+    /// machine before the run. The key is ignored if you set a time or a rate on the command line. `auto` does not apply with objectives,
+    /// or with the `--budget` of `run`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_scale: Option<TimeScale>,
     /// A question that `ticketcd lesson` asks a class before the run.
@@ -63,7 +63,7 @@ pub struct Scenario {
     /// The load to send to the cluster.
     #[serde(default)]
     pub load: Load,
-    /// How `ticketcd exec` runs your program. Other commands ignore this table.
+    /// How `ticketcd exec` runs your program. Other commands refuse this table.
     #[serde(default, skip_serializing_if = "Program::is_default")]
     pub program: Program,
     /// The HTTP API of your web shop. With it, `ticketcd exec` sends the buyers of `load` to your program.

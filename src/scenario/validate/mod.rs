@@ -1,6 +1,7 @@
 //! Whether the values of a scenario make sense. The types have been checked; here are ranges, and what must fit together.
 
 mod background;
+pub(super) mod effect;
 mod load;
 mod objectives;
 

@@ -189,6 +189,16 @@ pub struct OrderListing {
 }
 
 impl Api {
+    /// Whether an order can be for more than one ticket of a type.
+    pub fn orders_quantities(&self) -> bool {
+        self.buy.request.mentions("quantity")
+    }
+
+    /// Whether an order can be for several ticket types.
+    pub fn orders_several_types(&self) -> bool {
+        self.buy.request.takes_several_lines()
+    }
+
     /// `uses_keys` says whether the shop sells the dataset that ticketcd writes to etcd.
     pub fn info(&self, uses_keys: bool) -> WebShopInfo {
         let orders = self.orders.as_ref();
