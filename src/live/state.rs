@@ -11,6 +11,7 @@ use ticketcd_history::event::{Event, FaultStage, MemberChange, Phase};
 use ticketcd_history::leadership::LeaderTracker;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::quantity::duration;
+use ticketcd_history::web_shop::WebShopEvent;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use ticketcd_judge::explain::{self, Explain};
 use ticketcd_report::numbers::{self, counted};
@@ -99,6 +100,8 @@ pub(super) struct State {
     pub(super) hides_rate: bool,
     /// Whether the load is a sale to ticketcd's own buyers.
     pub(super) is_sale: bool,
+    /// Whether the orders are those that follow a web shop's load, which are not counted.
+    is_last_call: bool,
     /// The member whose keys of the snapshot are being read, and how many were.
     reading: Option<(MemberIndex, u64)>,
     /// The connections of the load that are open, and all that are to be opened.
@@ -124,8 +127,9 @@ impl State {
             }
             Event::OrderPlaced(placed) => {
                 let is_counted = self.counted_from.is_some_and(|from| placed.due >= from);
-                self.open.insert(placed.order, Some(is_counted));
+                self.open.insert(placed.order, Some(is_counted).filter(|_| !self.is_last_call));
             }
+            Event::WebShop(event) if matches!(**event, WebShopEvent::LastCall { .. }) => self.is_last_call = true,
             Event::CancelPlaced(placed) => {
                 self.open.insert(placed.order, None);
             }

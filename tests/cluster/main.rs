@@ -104,5 +104,6 @@ mod waivers;
 mod watches;
 mod web_shop;
 mod whole_test;
+mod web_shop_races;
 mod workloads;
 mod wrapped_members;

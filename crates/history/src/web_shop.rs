@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::coding::recorded;
-use crate::{Blob, OrderKey};
+use crate::{Blob, Nanos, OrderKey};
 
 /// What the scenario's description of a web shop lets the checks see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -87,12 +87,17 @@ pub enum WebShopEvent {
         order: OrderKey,
         key: Blob,
     },
+    /// The load is over, and so are the shop's reservations. Each order from now on is a lone one for tickets that the shop has called
+    /// sold out, and is not part of the load.
+    LastCall {
+        at: Nanos,
+    },
 }
 
 recorded!(enum WebShopEvent {
     0 => Offered(value), 1 => Confirmed { order, ids, is_free; seats }, 2 => Unanswered { order, reason, timed_out },
     3 => Left { offer, tickets }, 4 => Listed(value), 5 => Read { list_doubt; doubted }, 6 => NotRead { reason }, 7 => Doubt { reason },
-    8 => Keyed { order, key },
+    8 => Keyed { order, key }, 9 => LastCall { at },
 });
 
 /// A ticket type that is on sale.

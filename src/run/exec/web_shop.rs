@@ -80,8 +80,38 @@ async fn open(context: &RunContext<'_>, setup: &Setup, program: &mut Running) ->
     }
     let shop = shop.inspect_err(show).map_err(failed(RunStep::OpenSale))?;
     // The buyers must not go on to fill some other etcd.
-    let elsewhere = "the shop confirmed the trial order without a request to this run's etcd; pass {endpoints} to it";
-    program.proxy.began().map(|_| Some(Arc::new(shop))).ok_or_else(|| failed(RunStep::OpenSale)(elsewhere))
+    if shop.has_trial_order() && program.proxy.began().is_none() {
+        return Err(sells_elsewhere("the trial order"));
+    }
+    Ok(Some(Arc::new(shop)))
+}
+
+fn sells_elsewhere(order: &str) -> InvalidReason {
+    failed(RunStep::OpenSale)(format!("the shop confirmed {order} without a request to this run's etcd; pass {{endpoints}} to it"))
+}
+
+/// Makes the last call and reads the books, each when the shop has come to rest.
+async fn examine(context: &RunContext<'_>, shop: &WebShop) {
+    let reservations_end = || sleep(context.scenario.program.reserves_for.unwrap_or_default().0);
+    let comes_to_rest = async || {
+        outlast_outstanding(context).await;
+        // A member that is behind could serve the shop an old stock. The audit reports it.
+        catch_up(context).await.is_ok()
+    };
+    reservations_end().await;
+    let needs_last_call = shop.needs_last_call();
+    if !(needs_last_call || shop.has_books()) || !comes_to_rest().await {
+        return;
+    }
+    if needs_last_call && shop.make_last_call().await {
+        reservations_end().await;
+        if !comes_to_rest().await {
+            return;
+        }
+    }
+    if shop.has_books() {
+        shop.read_books().await.unwrap_or_else(|mismatch| show(&mismatch));
+    }
 }
 
 fn show(mismatch: &Mismatch) {
@@ -129,23 +159,16 @@ impl LoadSource for WebShopLoad<'_> {
         let Self { context, program, shop, buyers } = *self;
         let closed = buyers.close().await;
         shop.record_doubt().await;
-        let reading = async {
-            sleep(context.scenario.program.reserves_for.unwrap_or_default().0).await;
-            if shop.has_books() {
-                outlast_outstanding(context).await;
-                // A member that is behind could serve the shop an old stock. The audit reports it.
-                if catch_up(context).await.is_ok() {
-                    shop.read_books().await.unwrap_or_else(|mismatch| show(&mismatch));
-                }
-            }
-        };
         let reason = tokio::select! {
             biased;
             () = context.hurried() => ProgramStop::RunStopped,
-            () = reading => ProgramStop::LoadOver,
+            () = examine(context, &shop) => ProgramStop::LoadOver,
         };
+        let has_used_etcd = program.proxy.began().is_some();
         program.stop(reason).await;
         revoke_leases(context).await;
-        closed.map(|_| None)
+        closed?;
+        // Without a trial order, this shows only now.
+        if shop.has_sold() && !has_used_etcd { Err(sells_elsewhere("an order")) } else { Ok(None) }
     }
 }

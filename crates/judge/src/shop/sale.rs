@@ -27,6 +27,8 @@ pub(super) struct SaleTally {
     seat_numbers: FxHashMap<Blob, u32>,
     seat_names: Vec<Blob>,
     pub(super) reading: Reading,
+    /// Whether the load is over, so that each further order is a lone one.
+    pub(super) is_last_call: bool,
 }
 
 /// How the final reading of a web shop's stock and orders went.
@@ -197,7 +199,7 @@ impl SaleTally {
 
     fn place(&mut self, placed: &OrderPlaced) {
         // Each request of a repeated order can leave a reservation behind.
-        let copies = if self.reserves && self.shop.repeats_orders { REQUESTS_PER_ORDER_MAX.into() } else { 1 };
+        let copies = if self.reserves && self.shop.repeats_orders && !self.is_last_call { REQUESTS_PER_ORDER_MAX.into() } else { 1 };
         let line = |(kind, quantity): &(Blob, i64)| {
             let position = self.position_or_new(&placed.event, kind);
             let kind = &mut self.types[position];
@@ -280,6 +282,13 @@ impl SaleTally {
                 }
             }
             WebShopEvent::NotRead { reason } => self.reading = Reading::Failed(reason.clone()),
+            WebShopEvent::LastCall { .. } => {
+                self.is_last_call = true;
+                // Every reservation has ended, so only confirmed orders and those without a definite response can still hold tickets.
+                for kind in &mut self.types {
+                    kind.refused = kind.ordered.saturating_sub(kind.confirmed).saturating_sub(kind.uncertain);
+                }
+            }
             WebShopEvent::Unanswered { .. } | WebShopEvent::Doubt { .. } => {}
         }
     }

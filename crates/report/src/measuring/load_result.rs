@@ -170,6 +170,9 @@ pub struct LoadResult {
     /// What was sold before the measurement window, in calibration and warm-up. The checks verify it like everything else.
     #[serde(default)]
     pub warm_up: WarmUpResult,
+    /// Orders that a web shop sold after the load, when it was asked again for tickets that it had called sold out.
+    #[serde(default)]
+    pub sold_in_last_call: u64,
     /// How evenly it served its buyers.
     #[serde(default)]
     pub fairness: FairnessResult,

@@ -262,6 +262,7 @@ impl Statistics {
         match (ended.is_counted, is_order) {
             (true, true) => self.count_order(closed, &ended.sample),
             (true, false) => self.outcomes.cancelled += is_done,
+            (false, true) if self.operations.is_last_call(ended.sample.due) => self.outcomes.sold_in_last_call += is_done,
             (false, true) => self.outcomes.warm_up.sold += is_done,
             (false, false) => self.outcomes.warm_up.cancelled += is_done,
         }

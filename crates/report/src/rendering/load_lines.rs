@@ -232,7 +232,9 @@ fn tickets(result: &RunResult) -> Option<String> {
     let ending = if is_obvious || (race.is_some() && (tickets.types == 1 || tickets.sold == tickets.stock)) { None } else { ending };
     let unconfirmed = TICKETS_UNCONFIRMED.count_in(&result.checks);
     let unconfirmed = unconfirmed.map(|tickets| format!("{} more left the stock without a confirmation", count(tickets)));
-    Some([format!("{sold}{net}{warm_up}")].into_iter().chain(unconfirmed).chain(ending).chain(race).join("; "))
+    let last_call = Some(result.load.sold_in_last_call).filter(|orders| *orders > 0);
+    let last_call = last_call.map(|orders| format!("includes {} after the load", counted(orders, "order")));
+    Some([format!("{sold}{net}{warm_up}")].into_iter().chain(last_call).chain(unconfirmed).chain(ending).chain(race).join("; "))
 }
 
 /// `412 of 9,000 ticket types sold out, 131 during a fault`; none if no type sold out.

@@ -8,8 +8,9 @@ use http::StatusCode;
 use itertools::Itertools as _;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
-use ticketcd_history::annotation::{NO_REVISION, OrderOutcome, RejectionCause};
-use ticketcd_history::web_shop::{REQUESTS_PER_ORDER_MAX, WebShopEvent};
+use ticketcd_history::annotation::{NO_REVISION, OrderClosed, OrderOutcome, RejectionCause};
+use ticketcd_history::event::Event;
+use ticketcd_history::web_shop::{OfferIndex, REQUESTS_PER_ORDER_MAX, WebShopEvent};
 use ticketcd_history::{Blob, OrderId, OrderKey};
 use ticketcd_model::Cents;
 use tokio::time::sleep;
@@ -22,7 +23,7 @@ use super::response::Meaning;
 use super::session::{Exchange, Session};
 use super::template::{Line, Named, OF_ORDER, Values, named};
 use crate::shop::purchase::{Buying, Receipt};
-use crate::shop::{ActiveStrategy, Checkout, Order};
+use crate::shop::{ActiveStrategy, Checkout, Order, PurchaseResult};
 
 /// With an idempotency key: how often an order is sent twice at once, and the pause before each repetition of an unanswered one.
 const DOUBLE_CLICK_SHARE: f64 = 0.1;
@@ -53,6 +54,8 @@ pub(super) struct Buyer {
     /// One for each instance, beginning with the buyer's usual one. There are at least two, for a double click.
     pub(super) sessions: Vec<Session>,
     pub(super) clicks: ChaCha8Rng,
+    /// The number of its latest order.
+    pub(super) last_sequence: u32,
 }
 
 /// What came of one request.
@@ -66,14 +69,17 @@ pub(super) enum Answer {
 }
 
 impl ActiveStrategy for WebShop {
-    /// A buyer stays logged in as one user.
+    /// A buyer orders as its own user, unless it races another user's limit.
     fn fit(&self, order: &mut Order) {
-        order.user.clone_from(&self.catalogue.users[order.key.buyer as usize % self.users.len()]);
+        order.user.clone_from(&self.catalogue.users[self.user_of(order.key.buyer as usize)]);
         if !self.form.has_several_lines {
             order.items.truncate(1);
         }
         if !self.form.has_quantity {
             order.items.iter_mut().for_each(|(_, quantity)| *quantity = 1);
+        }
+        if let Some(race) = &self.limit_race {
+            race.join(order);
         }
     }
 
@@ -86,8 +92,24 @@ impl ActiveStrategy for WebShop {
                 None => None,
             };
             let (event, own, lines) = self.parts_of(order);
-            let mut buyer = self.buyers[order.key.buyer as usize].lock().await;
-            let answers = self.collect_answers(&mut buyer, Values { event, own: &own, lines: &lines, ..Values::default() }).await;
+            let values = Values { event, own: &own, lines: &lines, ..Values::default() };
+            let number = order.key.buyer as usize;
+            let mut buyer = self.buyers[number].lock().await;
+            buyer.last_sequence = order.key.sequence;
+            let second_browser = self.second_browsers.get(&order.user);
+            let race = second_browser.and(self.limit_race.as_ref());
+            if let Some(race) = race {
+                race.begin(order);
+            }
+            let answers = match second_browser {
+                Some(browser) if order.user != self.catalogue.users[self.user_of(number)] => {
+                    self.collect_answers(&mut *browser.lock().await, values).await
+                }
+                _ => self.collect_answers(&mut buyer, values).await,
+            };
+            if let Some(race) = race {
+                race.end(order, matches!(decisive(&answers), Some(Answer::SoldOut | Answer::Refused(_) | Answer::NotSent(_))));
+            }
             checkout.attempts = answers.iter().filter(|answer| !matches!(answer, Answer::NotSent(_))).count() as u32;
             self.conclude(order, answers).await
         })
@@ -123,7 +145,7 @@ impl WebShop {
     }
 
     /// Each further request goes to the next instance, as it would behind a load balancer.
-    async fn collect_answers(&self, Buyer { sessions, clicks }: &mut Buyer, values: Values<'_>) -> Vec<Answer> {
+    async fn collect_answers(&self, Buyer { sessions, clicks, .. }: &mut Buyer, values: Values<'_>) -> Vec<Answer> {
         let mut answers = match sessions.as_mut_slice() {
             [first, second, ..] if self.form.has_idempotency_key && clicks.random_bool(DOUBLE_CLICK_SHARE) => {
                 let (first, second) = tokio::join!(Box::pin(self.ask(first, values)), Box::pin(self.ask(second, values)));
@@ -145,13 +167,13 @@ impl WebShop {
         answers
     }
 
-    async fn ask(&self, session: &mut Session, values: Values<'_>) -> Answer {
+    pub(super) async fn ask(&self, session: &mut Session, values: Values<'_>) -> Answer {
         if let Err(mismatch) = session.log_in(self).await {
             self.service.count(session.instance, false);
             return Answer::NotSent(format!("the login failed: {}", mismatch.problem));
         }
         let exchange = session.send(self, "buy", &self.api.buy.request, values, None).await;
-        let answer = self.answer_in(&exchange);
+        let answer = self.unless_misread(&exchange, self.answer_in(&exchange), values);
         let is_served = matches!(answer, Answer::Sold { .. } | Answer::Accepted { .. } | Answer::SoldOut);
         self.service.count(session.instance, is_served);
         // A shop sends a visitor whose session has expired to its login page.
@@ -190,8 +212,16 @@ impl WebShop {
         }
     }
 
+    /// Records the end of an order that no worker of the load has placed.
+    pub(super) async fn close_own_order(&self, order: &Order, answer: Answer) -> OrderOutcome {
+        let PurchaseResult { outcome, paid, attempts, seats } = PurchaseResult::new(self.conclude(order, vec![answer]).await, 1);
+        let closed = OrderClosed { order: order.key, done: self.sink.now(), outcome: outcome.clone(), paid_cents: paid.0, attempts, seats };
+        self.sink.record(Event::OrderClosed(closed)).await;
+        outcome
+    }
+
     /// Returns the order's outcome, and records its key, and the shop's ids for it or the reason why the outcome is unknown.
-    pub(super) async fn conclude(&self, order: &Order, answers: Vec<Answer>) -> Result<Receipt, OrderOutcome> {
+    async fn conclude(&self, order: &Order, answers: Vec<Answer>) -> Result<Receipt, OrderOutcome> {
         if self.form.has_idempotency_key {
             self.record(WebShopEvent::Keyed { order: order.key, key: self.idempotency_key(order.key).to_string().into() }).await;
         }
@@ -204,7 +234,9 @@ impl WebShop {
                 }
                 OrderOutcome::Accepted
             }
-            Some(Answer::Sold { .. }) => {
+            Some(Answer::Sold { id, .. }) => {
+                self.first_sale.get_or_init(|| self.first_sale_of(order, id.as_deref()));
+                self.claims.note_sale(&self.offers_in(order));
                 self.lower_unsold(order, |unsold, quantity| (unsold - quantity).max(0));
                 return Ok(self.confirm(order, &answers).await);
             }
@@ -213,6 +245,7 @@ impl WebShop {
                 OrderOutcome::Unknown
             }
             Some(Answer::SoldOut) => {
+                self.claims.note_sold_out(&self.offers_in(order), order.key.buyer as usize);
                 // Orders with an unknown outcome have taken the rest.
                 if order.items.len() == 1 {
                     self.lower_unsold(order, |unsold, quantity| unsold.min(quantity - 1));
@@ -253,11 +286,16 @@ impl WebShop {
     /// Tells the faults that wait for the sale how far it has come.
     fn lower_unsold(&self, order: &Order, lowered: fn(i64, i64) -> i64) {
         let Some(gate) = &self.gate else { return };
-        for (kind, quantity) in &order.items {
-            let Some(offer) = self.offer(self.positions[&order.event], kind) else { continue };
-            let before = self.unsold[offer as usize].update(Ordering::Relaxed, Ordering::Relaxed, |unsold| lowered(unsold, *quantity));
-            gate.store(NO_REVISION, before - lowered(before, *quantity));
+        for (offer, quantity) in self.offers_in(order) {
+            let before = self.unsold[offer as usize].update(Ordering::Relaxed, Ordering::Relaxed, |unsold| lowered(unsold, quantity));
+            gate.store(NO_REVISION, before - lowered(before, quantity));
         }
+    }
+
+    /// The order's ticket types, each with its quantity.
+    pub(super) fn offers_in(&self, order: &Order) -> Vec<(OfferIndex, i64)> {
+        let event = self.positions[&order.event];
+        order.items.iter().filter_map(|(kind, quantity)| Some((self.offer(event, kind)?, *quantity))).collect()
     }
 }
 

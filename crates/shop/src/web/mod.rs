@@ -1,11 +1,13 @@
 //! Buying from somebody else's web shop, whose HTTP API a scenario describes.
 //!
-//! [`WebShop::open`] creates the events and places a trial order. The shop is then a purchase strategy like any other, and
-//! [`WebShop::read_books`] records its stock and its orders after the sale.
+//! [`WebShop::open`] creates the events and places a trial order. The shop is then a purchase strategy like any other. After the
+//! sale, [`WebShop::make_last_call`] tests its "sold out" responses, and [`WebShop::read_books`] records its stock and its orders.
 
 mod api;
 mod browser;
 mod buying;
+mod last_call;
+mod limit_race;
 mod opening;
 mod order_list;
 mod reading;
@@ -14,10 +16,11 @@ mod service;
 mod session;
 mod setup;
 mod template;
+mod trial;
 mod validation;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
@@ -30,6 +33,8 @@ use tokio::sync::Mutex;
 pub use self::api::Api;
 use self::browser::Limits;
 use self::buying::{Buyer, OrderForm};
+use self::last_call::Claims;
+use self::limit_race::LimitRace;
 pub use self::opening::Opening;
 use self::response::Patterns;
 use self::service::Service;
@@ -37,6 +42,7 @@ pub use self::session::Mismatch;
 use self::session::{Session, Visitor};
 pub use self::setup::{Setup, Unsuitable};
 use self::template::Named;
+use self::trial::FirstSale;
 use crate::dataset::Catalogue;
 
 /// For the requests before and after the sale, of which only a few are in flight at a time.
@@ -62,6 +68,14 @@ pub struct WebShop {
     users: Vec<Vec<Named>>,
     environment: Vec<Named>,
     buyers: Vec<Mutex<Buyer>>,
+    claims: Claims,
+    /// Present if the shop has a limit per user.
+    limit_race: Option<LimitRace>,
+    /// A second browser for each user whose limit is raced, by the user's name.
+    second_browsers: FxHashMap<String, Mutex<Buyer>>,
+    /// Whether any ticket type has a ticket besides its last one.
+    has_spare_ticket: bool,
+    first_sale: OnceLock<FirstSale>,
     /// The port of each instance, and its process; 0 while it is down.
     ports: Vec<u16>,
     processes: Vec<Arc<AtomicU32>>,
@@ -95,6 +109,11 @@ impl WebShop {
     /// The session of whoever creates the events and reads the books.
     fn staff(&self) -> Session {
         Session::new(if self.api.admin_login.is_some() { Visitor::Admin } else { Visitor::User(0) }, 0, PATIENT)
+    }
+
+    /// The position of the user as whom a buyer stays logged in.
+    fn user_of(&self, buyer: usize) -> usize {
+        buyer % self.users.len()
     }
 
     fn offer(&self, event: usize, kind: &str) -> Option<OfferIndex> {

@@ -1,4 +1,4 @@
-//! Gets a web shop ready for the sale. One trial order shows whether the description fits, before a wrong one can accuse the shop.
+//! Gets a web shop ready for the sale.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32};
@@ -9,28 +9,25 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_client::gate::SaleGate;
 use ticketcd_client::record::Sink;
-use ticketcd_history::OrderKey;
-use ticketcd_history::annotation::OrderClosed;
-use ticketcd_history::event::Event;
-use ticketcd_history::web_shop::{ListedOrder, Offer, OfferIndex, SentAs, WebShopEvent};
+use ticketcd_history::web_shop::{Offer, OfferIndex, SentAs, WebShopEvent};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::browser::Limits;
-use super::buying::{Answer, Buyer, OrderForm};
+use super::buying::{Buyer, OrderForm};
+use super::last_call::Claims;
+use super::limit_race::LimitRace;
 use super::service::Service;
-use super::session::{Exchange, Mismatch, Session, Visitor};
+use super::session::{Mismatch, Session, Visitor};
 use super::setup::Setup;
 use super::template::{Line, OF_EVENT, Values, as_text, named};
-use super::{LAG_MAX, OnSale, PATIENT, WebShop};
-use crate::shop::{Order, PurchaseResult};
+use super::{OnSale, PATIENT, WebShop};
 
 /// Thousands of buyers may receive a response at once.
-const RESPONSE_BYTES_MAX: usize = 256 << 10;
+pub(super) const RESPONSE_BYTES_MAX: usize = 256 << 10;
 /// Registrations and logins in flight. Python's own server queues only five connections.
 const CONCURRENCY: usize = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Buyers count their orders from 1.
-const TRIAL: OrderKey = OrderKey { buyer: 0, sequence: 0 };
 
 /// The run that a web shop sells in.
 pub struct Opening<'a> {
@@ -60,17 +57,23 @@ impl WebShop {
         shop.create_events().await?;
         let reuses_connection = shop.try_description().await?;
         let limits = Limits { time: opening.timeout, response_bytes: RESPONSE_BYTES_MAX, reuses_connection };
-        for_each(shop.buyers.len(), |buyer| shop.admit_buyer(buyer, limits)).await?;
+        // A shop may allow a user only one session, which must then be that of the user's own buyer.
+        let second_browsers = shop.second_browsers.values().collect_vec();
+        for_each(second_browsers.len(), |browser| shop.admit_buyer(second_browsers[browser], limits)).await?;
+        for_each(shop.buyers.len(), |buyer| shop.admit_buyer(&shop.buyers[buyer], limits)).await?;
         Ok(shop)
     }
 
     fn new(Setup { api, catalogue, names, users, environment }: Setup, opening: &Opening<'_>) -> Self {
         let (ports, processes): (Vec<_>, _) = opening.instances.iter().cloned().unzip();
-        let buyer = |number: u32| {
-            let user = Visitor::User(number as usize % users.len());
-            let sessions = (number as usize..).take(ports.len().max(2)).map(|turn| Session::new(user, turn % ports.len(), PATIENT));
-            Buyer { sessions: sessions.collect(), clicks: stream(opening.seed, "clicks", number) }.into()
+        let browser = |number: usize, first_instance: usize| {
+            let user = Visitor::User(number % users.len());
+            let sessions = (first_instance..).take(ports.len().max(2)).map(|turn| Session::new(user, turn % ports.len(), PATIENT));
+            Mutex::new(Buyer { sessions: sessions.collect(), clicks: stream(opening.seed, "clicks", number as u32), last_sequence: 0 })
         };
+        // A second browser begins at the next instance, which a lock within one process does not cover.
+        let raced_users = LimitRace::users(if api.limit_per_user.is_some() { users.len() } else { 0 });
+        let second_browsers = raced_users.map(|user| (catalogue.users[user].clone(), browser(user, user + 1))).collect();
         let (mut events, mut unsold) = (Vec::new(), Vec::new());
         for (event, name) in catalogue.events.iter().zip(names) {
             let placeholders = named(OF_EVENT, [event.id.as_str().into(), (events.len() + 1).into(), name.as_str().into()]);
@@ -82,7 +85,12 @@ impl WebShop {
             positions: catalogue.events.iter().map(|event| event.id.clone()).zip(0..).collect(),
             service: Service::new(ports.len()),
             aliases: Default::default(),
-            buyers: (0..opening.buyers).map(buyer).collect(),
+            buyers: (0..opening.buyers as usize).map(|number| browser(number, number)).collect(),
+            claims: Claims::new(catalogue.events.iter().flat_map(|event| &event.kinds).map(|ticket| ticket.total)),
+            limit_race: api.limit_per_user.map(LimitRace::new),
+            second_browsers,
+            has_spare_ticket: catalogue.events.iter().flat_map(|event| &event.kinds).any(|ticket| ticket.total > 1),
+            first_sale: Default::default(),
             patterns: Default::default(),
             run_tag: opening.run_tag.into(),
             sink: opening.sink.clone(),
@@ -117,8 +125,8 @@ impl WebShop {
     }
 
     /// Logging in would otherwise count in the latency of the first order.
-    async fn admit_buyer(&self, buyer: usize, limits: Limits) -> Result<(), Mismatch> {
-        let sessions = &mut self.buyers[buyer].lock().await.sessions;
+    async fn admit_buyer(&self, buyer: &Mutex<Buyer>, limits: Limits) -> Result<(), Mismatch> {
+        let sessions = &mut buyer.lock().await.sessions;
         sessions[0].log_in(self).await?;
         sessions.iter_mut().for_each(|session| session.limit(limits));
         Ok(())
@@ -170,103 +178,6 @@ impl WebShop {
         }
         Ok(())
     }
-
-    /// Buys one ticket of the most plentiful type, and looks for it in the stock and in the list. Returns whether the shop keeps a
-    /// buyer's connection open.
-    async fn try_description(&self) -> Result<bool, Mismatch> {
-        let tickets =
-            self.catalogue.events.iter().enumerate().flat_map(|(position, event)| event.kinds.iter().map(move |ticket| (position, ticket)));
-        let Some(((event, ticket), offer)) = tickets.zip(0..).max_by_key(|((_, ticket), _)| ticket.total) else { return Ok(false) };
-        let before =
-            |_, total, left| (left != total).then(|| format!("before the sale, the shop has {left} tickets where the dataset has {total}"));
-        eventually(LAG_MAX, || self.read_stock(&before)).await?;
-
-        let (user, items) = (self.catalogue.users[self.trial_user()].clone(), vec![(ticket.kind.clone(), 1)]);
-        let order = Order { key: TRIAL, user, event: self.catalogue.events[event].id.clone(), items, due: self.sink.now() };
-        let mut session = Session::new(Visitor::User(self.trial_user()), 0, Limits { response_bytes: RESPONSE_BYTES_MAX, ..PATIENT });
-        let id = self.place_trial_order(&mut session, &order, ticket.price.0).await?;
-        let stays_connected = session.stays_connected().await;
-
-        let after = |read, total, left| (read == offer && left == total).then(|| format!("`left` is still {left} after the trial order"));
-        let lag = if self.api.buy.accepted.is_empty() { LAG_MAX } else { PATIENT.time };
-        eventually(lag, || self.read_stock(&after)).await?;
-        let expected = ListedOrder {
-            id: id.map(Into::into),
-            order: Some(TRIAL),
-            user: Some(order.user.into()),
-            lines: vec![(offer, 1)],
-            amount_cents: Some(ticket.price.0),
-            seats: Vec::new(),
-        };
-        eventually(lag, || self.find_trial_order(event, &expected)).await?;
-        Ok(stays_connected)
-    }
-
-    /// The first user may be the one who reads the list, so the second user orders. This exposes a list of only the reader's own orders.
-    fn trial_user(&self) -> usize {
-        1 % self.users.len()
-    }
-
-    /// Returns the shop's id for it.
-    async fn place_trial_order(&self, session: &mut Session, order: &Order, price: i64) -> Result<Option<String>, Mismatch> {
-        session.log_in(self).await?;
-        let (event, own, lines) = self.parts_of(order);
-        self.sink.record(Event::OrderPlaced(order.placed(self.sink.now()))).await;
-        let exchange =
-            session.send(self, "buy", &self.api.buy.request, Values { event, own: &own, lines: &lines, ..Values::default() }, None).await;
-        let answer = self.answer_in(&exchange);
-        // If the description does not fit, the order stays open, so that nothing is concluded from a misread answer.
-        let id = self.accept_trial_answer(&exchange, &answer, price)?;
-        let PurchaseResult { outcome, paid, attempts, seats } = PurchaseResult::new(self.conclude(order, vec![answer]).await, 1);
-        self.sink
-            .record(Event::OrderClosed(OrderClosed { order: TRIAL, done: self.sink.now(), outcome, paid_cents: paid.0, attempts, seats }))
-            .await;
-        Ok(id)
-    }
-
-    fn accept_trial_answer(&self, exchange: &Exchange<'_>, answer: &Answer, price: i64) -> Result<Option<String>, Mismatch> {
-        Err(match answer {
-            Answer::Sold { id: None, .. } if self.api.buy.id.is_some() => exchange.lacks("id"),
-            Answer::Sold { cents: None, .. } if self.api.buy.amount.is_some() => exchange.lacks("amount"),
-            Answer::Sold { cents: Some(cents), .. } if is_in_another_unit(*cents, price) => exchange.mismatch(OTHER_UNIT),
-            Answer::Sold { seats, .. } if self.api.buy.seats.is_some() && seats.len() != 1 => exchange.mismatch(OTHER_SEATS),
-            Answer::Sold { id, .. } | Answer::Accepted { id } => return Ok(id.clone()),
-            Answer::SoldOut => exchange.mismatch("the response to the trial order matches `sold_out`, although nothing has been sold"),
-            Answer::Refused(_) => exchange.mismatch("the response to the trial order matches `refused`"),
-            Answer::Unknown { reason, .. } | Answer::NotSent(reason) => {
-                exchange.mismatch(format!("the trial order was not confirmed: {reason}"))
-            }
-        })
-    }
-
-    async fn find_trial_order(&self, event: usize, expected: &ListedOrder) -> Result<(), Mismatch> {
-        let Some(listing) = &self.api.orders else { return Ok(()) };
-        // A second event and a second user show whether the request really selects by them.
-        let events = [event, (event + 1) % self.events.len()].into_iter().dedup().collect_vec();
-        let list = self.read_orders(listing, &events, self.users.len().min(2)).await?;
-        let problem = match list.entries.as_slice() {
-            [] => "the trial order is not in the list; check `each`, `event`, `only`, `as_each_user` and the paging",
-            [found] if found.lines != expected.lines => "the trial order is listed with other tickets; check `type` and `quantity`",
-            [found] if found.id.is_some() && expected.id.is_some() && found.id != expected.id => "`id` differs from shop.buy.id",
-            [found] if listing.key.is_some() && found.order != expected.order => "`key` is not what the trial order was sent with",
-            [found] if found.user.is_some() && found.user != expected.user => "`user` is not the {user} of the trial order",
-            [found] if found.amount_cents.zip(expected.amount_cents).is_some_and(|(cents, price)| is_in_another_unit(cents, price)) => {
-                OTHER_UNIT
-            }
-            [found] if listing.seats.is_some() && found.seats.len() != 1 => OTHER_SEATS,
-            [_] => return Ok(()),
-            _ => "the list has several entries after one trial order; check `each`, and that the request selects the right user and event",
-        };
-        Err(Mismatch { key: "orders", problem: problem.to_owned(), transcript: list.first_transcript })
-    }
-}
-
-const OTHER_SEATS: &str = "`seats` does not find exactly one seat for the one ticket of the trial order";
-const OTHER_UNIT: &str =
-    "`amount` is off by a factor of 100; check shop.amounts_in_cents, and whether the shop takes {price} or {price_cents}";
-
-fn is_in_another_unit(cents: i64, price: i64) -> bool {
-    cents != price && cents != 0 && (cents == price.saturating_mul(100) || cents.abs_diff(price / 100) <= 1)
 }
 
 async fn for_each<Work: Future<Output = Result<(), Mismatch>>>(count: usize, work: impl Fn(usize) -> Work) -> Result<(), Mismatch> {
@@ -274,7 +185,7 @@ async fn for_each<Work: Future<Output = Result<(), Mismatch>>>(count: usize, wor
 }
 
 /// Repeats an attempt until it succeeds or the time is up.
-async fn eventually<T, Attempt: Future<Output = Result<T, Mismatch>>>(
+pub(super) async fn eventually<T, Attempt: Future<Output = Result<T, Mismatch>>>(
     limit: Duration,
     attempt: impl Fn() -> Attempt,
 ) -> Result<T, Mismatch> {

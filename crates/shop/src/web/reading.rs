@@ -47,6 +47,7 @@ impl WebShop {
     pub async fn read_books(&self) -> Result<(), Mismatch> {
         let read =
             timeout(TIME_MAX, self.settled_books()).await.unwrap_or_else(|_| Err(self.unsettled("the reading took over five minutes")));
+        let read = read.and_then(|books| self.check_untried_books(&books.stock, &books.list.entries).map(|()| books));
         let Books { stock, list } = match read {
             Ok(books) => books,
             Err(mismatch) => {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 use ticketcd_history::web_shop::ListedOrder;
-use ticketcd_history::{Blob, OrderKey};
+use ticketcd_history::{Blob, Nanos, OrderKey};
 
 use super::LIMIT_EXCEEDED;
 use crate::core::anomalies::Anomalies;
@@ -23,6 +23,7 @@ pub(super) struct Limit {
     /// The tickets in accepted orders, by the position of their type.
     accepted: FxHashMap<usize, i64>,
     orders_beyond: u64,
+    races: u64,
     has_entry_without_user: bool,
 }
 
@@ -33,6 +34,34 @@ struct Account {
     confirmed: i64,
     accepted: i64,
     listed: i64,
+    /// When the shop confirmed or accepted each order that began within the limit, and its tickets.
+    grants: Vec<(Nanos, i64)>,
+    /// The same for the latest order that it refused although the responses so far left room for it.
+    early_refusal: Option<(Nanos, i64)>,
+}
+
+impl Account {
+    fn granted(&self) -> i64 {
+        self.confirmed.saturating_add(self.accepted)
+    }
+
+    /// Notes an order that is not counted yet. Returns whether it was in flight together with another one, and the limit had room for
+    /// either but not for both.
+    fn note_race(&mut self, order: &Order, tickets: i64, limit: i64) -> bool {
+        let total = self.granted().saturating_add(tickets);
+        let is_granted = matches!(order.outcome, Outcome::Sold | Outcome::Accepted);
+        let meanwhile = self.grants.iter().rev().take_while(|(at, _)| *at > order.sent).map(|(_, tickets)| *tickets);
+        let is_second = total > limit && meanwhile.fold(total, i64::saturating_sub) <= limit;
+        // The loser's refusal often overtakes the winner's confirmation.
+        let is_winner =
+            is_granted && self.early_refusal.is_some_and(|(at, refused)| at > order.sent && total.saturating_add(refused) > limit);
+        if is_granted && self.granted() <= limit {
+            self.grants.push((order.at, tickets));
+        } else if order.outcome == Outcome::Refused && total <= limit {
+            self.early_refusal = Some((order.at, tickets));
+        }
+        is_second || is_winner
+    }
 }
 
 fn sum(tickets: impl Iterator<Item = (usize, i64)>) -> i64 {
@@ -63,15 +92,20 @@ impl Limit {
             order.tickets().for_each(|(kind, quantity)| add(self.accepted.entry(kind).or_default(), quantity));
         }
         let account = self.account(sale, &order.user, order.lines.first()?.kind);
-        let (before, is_beyond) = (account.confirmed, account.confirmed.saturating_add(account.accepted).saturating_add(tickets) > limit);
+        if matches!(order.outcome, Outcome::Unavailable | Outcome::Unknown) {
+            return None;
+        }
+        let before = account.confirmed;
+        let is_beyond = account.granted().saturating_add(tickets) > limit;
+        let is_race = account.note_race(order, tickets, limit);
         match order.outcome {
             Outcome::Sold => add(&mut account.confirmed, tickets),
             Outcome::Accepted => add(&mut account.accepted, tickets),
-            Outcome::Refused | Outcome::SoldOut => {}
-            Outcome::Unavailable | Outcome::Unknown => return None,
+            _ => {}
         }
         let (after, user) = (account.confirmed, order.user.to_text());
         self.orders_beyond += u64::from(is_beyond && was_in_stock);
+        self.races += u64::from(is_race && was_in_stock);
         (before <= limit && after > limit)
             .then(|| format!("was confirmed, which gave {user} {after} tickets although the limit is {limit}"))
     }
@@ -88,10 +122,19 @@ impl Limit {
         self.accounts.values().any(|account| account.confirmed > 0 || account.listed > 0)
     }
 
-    /// The orders that tested the limit. An accepted order tests it only if the list shows whose order it is.
+    /// The orders that tested the limit.
     pub(super) fn orders_beyond(&self) -> u64 {
-        let is_blind = self.has_entry_without_user && self.accounts.values().any(|account| account.accepted > 0);
-        if is_blind { 0 } else { self.orders_beyond }
+        if self.is_blind() { 0 } else { self.orders_beyond }
+    }
+
+    /// How often two orders raced for what the limit had left.
+    pub(super) fn races(&self) -> u64 {
+        if self.is_blind() { 0 } else { self.races }
+    }
+
+    /// An accepted order tests the limit only if the list shows whose order it is.
+    fn is_blind(&self) -> bool {
+        self.has_entry_without_user && self.accounts.values().any(|account| account.accepted > 0)
     }
 
     /// Reports the users whom only the list shows beyond the limit.

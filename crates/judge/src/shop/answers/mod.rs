@@ -58,6 +58,8 @@ pub static SEATS_CONFIRMED_TWICE: Evidence = Evidence::new(&CHECK, "seats_confir
 static EXCUSED_BY_CANCELLATIONS: Evidence = Evidence::new(&CHECK, "excused_by_cancellations");
 /// The orders that asked for more than their user could still get. Without any, the limit was not tested.
 pub static ORDERS_BEYOND_LIMIT: Evidence = Evidence::new(&CHECK, "orders_beyond_limit");
+/// How often a user had two orders in flight, of which the limit allowed only one.
+pub static RACES_FOR_LIMIT: Evidence = Evidence::new(&CHECK, "races_for_the_limit");
 
 pub struct Answers {
     sale: SaleTally,
@@ -213,6 +215,7 @@ impl Check for Answers {
             (&SEATS_CONFIRMED_TWICE, shared),
             (&EXCUSED_BY_CANCELLATIONS, self.stock.excused),
             (&ORDERS_BEYOND_LIMIT, self.limit.as_ref().map_or(0, Limit::orders_beyond)),
+            (&RACES_FOR_LIMIT, self.limit.as_ref().map_or(0, Limit::races)),
         ];
         counts.extend(optional.into_iter().filter(|(_, count)| *count > 0).map(|(evidence, count)| (evidence.name.to_owned(), count)));
         self.anomalies.into_finding(&CHECK, counts, self.seats.doubt().or(unsettled))

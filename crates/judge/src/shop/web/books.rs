@@ -47,6 +47,11 @@ impl SaleTally {
         self.shop.lists_orders && (self.reading == Reading::Complete || self.unread().is_none() && agrees())
     }
 
+    /// How many tickets of a type are left according to the stock, or else to a complete list.
+    pub(super) fn left_by_books(&self, kind: &TicketType) -> Option<i64> {
+        kind.books.left.or_else(|| self.is_list_complete().then(|| kind.offer.total.saturating_sub(kind.sold())))
+    }
+
     /// Why tickets that are missing from the list need not be lost.
     pub(super) fn list_doubt(&self) -> Option<String> {
         let Reading::MayBeFirstPage(doubt) = &self.reading else { return None };

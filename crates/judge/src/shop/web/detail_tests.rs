@@ -7,7 +7,7 @@ use ticketcd_history::{Blob, OrderKey};
 
 use super::tests::{judge_events, outline};
 use crate::core::verdict::Finding;
-use crate::shop::answers::ORDERS_BEYOND_LIMIT;
+use crate::shop::answers::{ORDERS_BEYOND_LIMIT, RACES_FOR_LIMIT};
 
 #[derive(Clone)]
 struct Order {
@@ -98,6 +98,46 @@ fn a_limit_holds_for_each_user_and_event_by_confirmations_and_by_the_list() {
         ORDERS_BEYOND_LIMIT.count_in(&findings(shop, &[SOLD, refused], &[]))
     };
     assert_eq!([1, 2, 9].map(tests), [None, Some(1), None], "only eight tickets are left");
+}
+
+/// An order for one of two tickets, which is in flight during `time`.
+fn single(sequence: u32, time: std::ops::Range<u64>, outcome: OrderOutcome) -> [Event; 2] {
+    let order = OrderKey { buyer: sequence, sequence };
+    let items = vec![("pink".into(), 1)];
+    [
+        Event::OrderPlaced(OrderPlaced { order, user: "ann".into(), event: "e".into(), items, due: time.start, sent: time.start }),
+        Event::OrderClosed(OrderClosed { order, done: time.end, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() }),
+    ]
+}
+
+fn offer_of_two() -> Event {
+    Event::WebShop(Box::new(WebShopEvent::Offered(Offer { event: "e".into(), kind: "pink".into(), total: 2, ..Offer::default() })))
+}
+
+#[test]
+fn a_limit_is_raced_only_by_orders_that_overlap() {
+    let races = |sold: std::ops::Range<u64>, refused: std::ops::Range<u64>| {
+        let mut events = [single(1, sold, SOLD.outcome), single(2, refused, OrderOutcome::Conflict)].concat();
+        events.sort_by_key(Event::time);
+        events.insert(0, offer_of_two());
+        RACES_FOR_LIMIT.count_in(&judge_events(WebShopInfo { limit_per_user: Some(1), ..WebShopInfo::default() }, events))
+    };
+    assert_eq!([races(1..3, 2..4), races(1..4, 2..3), races(1..2, 3..4)], [Some(1), Some(1), None]);
+}
+
+#[test]
+fn a_lone_refusal_that_only_an_unknown_order_excuses_does_not_pass_against_the_stock() {
+    let with = |left| {
+        let of_shop = |event| Event::WebShop(Box::new(event));
+        let mut events = vec![offer_of_two()];
+        events.extend([single(1, 1..2, SOLD.outcome), single(2, 3..4, OrderOutcome::Unknown)].concat());
+        events.push(of_shop(WebShopEvent::LastCall { at: 5 }));
+        events.extend(single(3, 6..7, OrderOutcome::SoldOut));
+        events.push(of_shop(WebShopEvent::Left { offer: 0, tickets: left }));
+        events.push(of_shop(WebShopEvent::Read { list_doubt: None, doubted: Vec::new() }));
+        outline(judge_events(WebShopInfo { reads_stock: true, ..WebShopInfo::default() }, events)).join(" ")
+    };
+    assert_eq!([0, 1].map(with), ["", "oversell unknown"]);
 }
 
 #[test]

@@ -43,6 +43,8 @@ pub(super) struct Oversell {
     /// How many orders were refused in each situation. The names are the same as in the check `refusal`.
     situations: BTreeMap<&'static str, u64>,
     has_sold_out_response: bool,
+    /// The ticket type and the quantity of each lone order after the load that was refused as sold out.
+    last_refusals: Vec<(usize, i64)>,
     doubt: Option<String>,
     anomalies: Anomalies,
 }
@@ -162,6 +164,9 @@ impl Oversell {
     fn count_refusal(&mut self, sale: &SaleTally, order: &Order) {
         self.refused += 1;
         self.has_sold_out_response |= order.outcome == Outcome::SoldOut;
+        if sale.is_last_call && order.outcome == Outcome::SoldOut {
+            self.last_refusals.extend(order.tickets());
+        }
         let at_most = |line: &Line| sale.types[line.kind].unsold();
         let at_least = |line: &Line| at_most(line).saturating_sub(sale.types[line.kind].uncertain);
         let any = |is_so: &dyn Fn(&Line) -> bool| order.lines.iter().any(is_so);
@@ -186,7 +191,8 @@ impl Oversell {
             }
             // Orders without a confirmation may have taken the last tickets. The sell-out is then dated by the first sold-out response, or
             // else by the last sale.
-            if left.map_or(kind.gone_at.is_some(), |left| left <= 0 && offer.total > 0) {
+            let may_be_gone = kind.gone_at.is_some() && kind.unsold() <= kind.uncertain;
+            if sale.left_by_books(kind).map_or(may_be_gone, |left| left <= 0 && offer.total > 0) {
                 self.types.entry(position).or_default().sold_out_at.get_or_insert(kind.gone_at.unwrap_or(last_sale));
             }
             if *listed > offer.total && *confirmed <= offer.total {
@@ -211,23 +217,43 @@ impl Oversell {
         let unsold = decided.saturating_sub(sold);
         let too_late = self.situations.get(NONE_LEFT.name).copied().unwrap_or(0);
         let has_sold_out = self.has_sold_out_response || self.types.values().any(|progress| progress.sold_out_at.is_some());
+        let had_trial_order = sale.types.iter().any(|kind| kind.offer.total > 1);
         Some(match () {
             () if !end.complete => "The record is incomplete: its end is missing.".to_owned(),
             () if unknown > decided => {
                 format!("Most orders ({unknown}) got no clear answer. Check the rules in shop.buy, the shop's logs and load.timeout.")
             }
             () if self.accepted > 0 && sale.unread().is_some() => return sale.unread(),
-            () if self.accepted > 1 && sold <= 1 => "Apart from the trial order, no accepted order is in the shop's list.".to_owned(),
+            () if self.accepted > 1 && sold <= 1 && had_trial_order => {
+                "Apart from the trial order, no accepted order is in the shop's list.".to_owned()
+            }
             () if sold == 0 => "No order was confirmed.".to_owned(),
             () if sale.shop.reports_sold_out && !self.has_sold_out_response && too_late >= LATE_ORDERS_MIN => {
                 format!("No rule in shop.buy.sold_out ever matched, although {too_late} orders came after a sell-out. Check those rules.")
             }
             () if !has_sold_out && unsold > REFUSALS_PER_SALE_MAX * sold => {
-                format!(
-                    "The shop did not fill {unsold} orders, although nothing sold out. Use fewer buyers or more users, or lift its limits."
-                )
+                let remedy = if sale.shop.limit_per_user.is_some() {
+                    "Each buyer is one user, so use more buyers and at least as many users, or less stock"
+                } else {
+                    "Use fewer buyers, or lift its limits"
+                };
+                format!("The shop did not fill {unsold} orders, although nothing sold out. {remedy}.")
             }
-            () => return self.doubt.clone().or_else(|| self.seats.doubt()),
+            () => return self.doubt.clone().or_else(|| self.seats.doubt()).or_else(|| self.doubtful_sell_out(sale)),
+        })
+    }
+
+    /// Orders without a definite response may have held the tickets just then, so the books cannot prove that a refusal was false.
+    fn doubtful_sell_out(&self, sale: &SaleTally) -> Option<String> {
+        self.last_refusals.iter().find_map(|&(position, quantity)| {
+            let kind = &sale.types[position];
+            let left =
+                sale.left_by_books(kind).filter(|left| *left >= quantity && kind.unsold().saturating_sub(kind.uncertain) < quantity)?;
+            Some(format!(
+                "After the load, the shop still called the {} sold out, although its own books then showed {left} left. Only orders \
+                 without a clear response could have held them; if the shop needs time to release those, set program.reserves_for.",
+                kind.name()
+            ))
         })
     }
 }

@@ -14,7 +14,11 @@ pub(crate) fn unchecked(result: &RunResult) -> Option<String> {
     let has = |evidence: &Evidence| evidence.count_in(&result.checks) > Some(0);
     let is_sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.sold >= tickets.stock);
     let is_sold_at_unknown_times = result.load.accepted() > 0 && is_sold_out && result.has_faults();
-    let limit = if shop.limit_per_user.is_some() { "the limit per user (no order put it to the test)" } else { "limits per user" };
+    let limit = match shop.limit_per_user {
+        None => "limits per user",
+        Some(_) if has(&answers::ORDERS_BEYOND_LIMIT) => "the limit per user under concurrent orders",
+        Some(_) => "the limit per user (no order put it to the test)",
+    };
     let gaps = [
         (shop.reports_sold_out && result.load.accepted() == 0, "false sell-outs"),
         (shop.reports_amounts && result.load.sold > 0, "amounts charged"),
@@ -24,7 +28,7 @@ pub(crate) fn unchecked(result: &RunResult) -> Option<String> {
         (shop.repeats_orders, "repeated orders"),
         (has(&answers::SEATS_CONFIRMED) || has(&oversell::SEAT_SALES), "seat numbers"),
         (!is_sold_at_unknown_times, "whether the faults came before the sell-out"),
-        (has(&answers::ORDERS_BEYOND_LIMIT), limit),
+        (has(&answers::RACES_FOR_LIMIT), limit),
         (false, "cancellations"),
         (false, "order lookups"),
     ];

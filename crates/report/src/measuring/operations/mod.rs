@@ -12,6 +12,7 @@ use ticketcd_base::settings::metric::{Clock, Timed};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::web_shop::WebShopEvent;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
 use self::attribution::Attribution;
@@ -261,6 +262,8 @@ pub struct EndedOperation {
 pub struct Operations {
     /// When the measurement window began.
     measured: Option<Nanos>,
+    /// When the lone orders began that follow a web shop's load.
+    last_call: Option<Nanos>,
     /// Orders and cancellations that are not closed yet, with when they were due and sent.
     open: FxHashMap<OrderKey, (Purpose, Nanos, Nanos)>,
     failures: Failures,
@@ -295,6 +298,7 @@ impl Operations {
                 let sample = Sample::new(query.purpose, query.due, query.sent, query.done, false).with_outcome(outcome);
                 return Some(self.end(sample.at_member(member), failed));
             }
+            Event::WebShop(event) if let WebShopEvent::LastCall { at } = **event => self.last_call = Some(at),
             Event::Interrupted(_) => self.is_interrupted = true,
             Event::Load(sample) => self.shed.observe(sample, self.measured?),
             _ => {}
@@ -309,7 +313,12 @@ impl Operations {
 
     /// Whether an operation that was due at this moment belongs to the measurement window.
     pub(crate) fn counts(&self, due: Nanos) -> bool {
-        self.measured.is_some_and(|measured| due >= measured)
+        self.measured.is_some_and(|measured| due >= measured) && !self.is_last_call(due)
+    }
+
+    /// Whether an order that was due at this moment is one of those that follow a web shop's load.
+    pub(crate) fn is_last_call(&self, due: Nanos) -> bool {
+        self.last_call.is_some_and(|last_call| due >= last_call)
     }
 
     /// The operations of the measurement window that have not ended, as if the record ended `now`.

@@ -1,0 +1,99 @@
+//! What a crowd hides in a web shop, and the races that it does not create by itself. The shop is `tests/scripts/crowd_shop.py`.
+
+use std::fs;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::support::{Output, find_check, read_json, ticketcd};
+
+const SHOP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/crowd_shop.py");
+const SCENARIO: &str = r#"
+name = "crowd"
+cluster.members = 1
+dataset = { events = 1, ticket_types = 1, stock = 1, price = 10 }
+load = { buyers = 16, duration = "3m", total = 80, timeout = "30s" }
+
+[shop.buy]
+request = { route = "POST /buy", json = { user = "{user}", key = "{order}" } }
+sold = [{ status = 200 }]
+sold_out = [{ status = 410 }]
+refused = [{ status = 403 }]
+"#;
+const NO_LIMIT: u32 = 999;
+
+struct Sale {
+    directory: TempDir,
+    output: Output,
+}
+
+impl Sale {
+    fn run(quirk: &str, stock: u32, limit: u32, settings: &[&str]) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("crowd.toml"), SCENARIO).unwrap();
+        let stock = stock.to_string();
+        let exec = ticketcd(&["exec", "crowd.toml", "--seed", "1", "--out", "run", "--stock", &stock]).set(settings);
+        let output = exec.args(&["--", "python3", SHOP, quirk, &stock, &limit.to_string()]).current_dir(directory.path()).run();
+        Self { directory, output }
+    }
+
+    fn result(&self) -> Value {
+        read_json(&self.directory.path().join("run/result.json"))
+    }
+
+    fn expect_anomaly(&self, check: &str, kind: &str) {
+        self.output.expect_code(1);
+        let result = self.result();
+        let mut found = find_check(&result, check)["anomalies"].as_array().unwrap().iter();
+        assert!(found.any(|group| group["kind"] == kind), "no {kind}:\n{}", self.output.stdout);
+    }
+
+    fn exported_revenue(&self) -> f64 {
+        ticketcd(&["report", "run", "--orders-csv", "orders.csv"]).current_dir(self.directory.path()).run();
+        let rows = csv::Reader::from_path(self.directory.path().join("orders.csv")).unwrap().into_records();
+        rows.filter_map(|row| row.unwrap()[5].parse::<f64>().ok()).sum()
+    }
+}
+
+#[test]
+fn a_lone_order_after_the_load_proves_a_false_sell_out() {
+    let broken = Sale::run("stops-early", 20, NO_LIMIT, &[]);
+    broken.expect_anomaly("answers", "false_sold_out");
+    assert_eq!(broken.result()["load"]["offered"], 80, "the lone order is not part of the load");
+}
+
+#[test]
+fn a_limit_per_user_is_raced() {
+    let settings = ["shop.limit_per_user=1"];
+    Sale::run("checks-early", 40, 1, &settings).expect_anomaly("answers", "limit_exceeded");
+    let correct = Sale::run("none", 40, 1, &settings);
+    assert!(!correct.output.expect_code(0).expect_stdout("16 of 40 sold").unwrapped().contains("per user"), "{}", correct.output);
+    let alone = Sale::run("checks-early", 40, 2, &["load.buyers=1", "load.total=2", "shop.limit_per_user=2"]);
+    alone.output.expect_code(0).expect_unwrapped("the limit per user under concurrent orders");
+}
+
+#[test]
+fn the_buyers_race_for_the_only_ticket() {
+    Sale::run("checks-early", 1, NO_LIMIT, &["load.total=16"]).expect_anomaly("oversell", "oversold");
+    Sale::run("none", 1, NO_LIMIT, &["load.total=16"]).output.expect_code(0).expect_stdout("1 of 1 sold");
+}
+
+#[test]
+fn without_a_trial_order_a_wrong_description_still_accuses_nobody() {
+    let list = "shop.orders={ request.route = 'GET /orders', each.json = '', user.json = 'key', complete = true }";
+    Sale::run("none", 1, NO_LIMIT, &["load.total=16", list]).output.expect_code(2).expect_unwrapped("`user` is not the {user}");
+}
+
+#[test]
+fn a_queue_that_is_to_sell_out_passes_only_if_it_does_and_its_export_has_what_it_sold() {
+    let run = |quirk, field: &str| {
+        let list = format!("shop.orders={{ request.route = 'GET /orders', each.json = '', {field}.json = '{field}', complete = true }}");
+        Sale::run(quirk, 20, NO_LIMIT, &["shop.buy.accepted=[{ status = 202 }]", "load.ends_sold_out=true", &list])
+    };
+    let stalled = run("queue-stalls", "key");
+    stalled.output.expect_code(2).expect_unwrapped("did not sell out: it ended with 15 of 20 tickets sold");
+    assert_eq!(stalled.exported_revenue(), 150.0);
+    let correct = run("queue", "user");
+    correct.output.expect_code(0);
+    assert_eq!(correct.exported_revenue(), 200.0);
+}
