@@ -1,6 +1,7 @@
 //! The entry point: parses the command line, runs the command and returns its exit code.
 
 use std::borrow::Cow;
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 use nix::sys::resource::{Resource, getrlimit, rlim_t, setrlimit};
@@ -8,6 +9,7 @@ use ticketcd::allocator::Allocator;
 use ticketcd::cli::{Cli, Exit};
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, is_coloured, note};
+use ticketcd_history::secrets;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
@@ -61,13 +63,27 @@ fn raise_open_files_limit() {
     }
 }
 
+/// Standard error without secrets. The logger writes each line in one piece.
+struct MaskedLog;
+
+impl Write for MaskedLog {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(secrets::mask(&String::from_utf8_lossy(line)).as_bytes())?;
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
 /// Logs warnings and errors, unless `RUST_LOG` sets another level for all modules (`debug`) or for some (`ticketcd::run=debug`). The log
 /// is coloured only on a terminal, and only without `NO_COLOR`.
 fn log_to_standard_error() {
     let setting = std::env::var("RUST_LOG").ok().filter(|levels| !levels.trim().is_empty());
     let chosen = setting.and_then(|levels| levels.parse::<Targets>().ok());
     let lines = tracing_subscriber::fmt::layer()
-        .with_writer(std::io::stderr)
+        .with_writer(|| MaskedLog)
         .with_ansi(is_coloured(&std::io::stderr()))
         // Otherwise the logger would report a closed standard error on standard error, and panic.
         .log_internal_errors(false)

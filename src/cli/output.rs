@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, note};
+use ticketcd_history::secrets;
 use ticketcd_report::ending::{CommandOutcome, Ending};
 use ticketcd_report::expectation::Expectation;
 use ticketcd_report::summary::Verbosity;
@@ -21,7 +22,7 @@ use crate::run::directory;
 /// Prints a result. A closed pipe, as with `| head`, is not a failure, and neither is a closed terminal.
 pub(super) fn print(text: &str) -> Result<Exit, Failure> {
     let mut output = std::io::stdout().lock();
-    match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
+    match output.write_all(secrets::mask(text).as_bytes()).and_then(|()| output.flush()) {
         Err(error) if !is_reader_gone(&error) => Err(cannot(Failure::NotCarriedOut, "write to standard output")(error)),
         _ => Ok(Exit::PASS),
     }
@@ -129,7 +130,7 @@ pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) ->
 pub(super) fn append_step_summary(markdown: &str) {
     let Some(path) = std::env::var_os(STEP_SUMMARY).filter(|path| !path.is_empty()) else { return };
     let file = OpenOptions::new().create(true).append(true).open(&path);
-    if let Err(error) = file.and_then(|mut file| file.write_all(markdown.as_bytes())) {
+    if let Err(error) = file.and_then(|mut file| file.write_all(secrets::mask(markdown).as_bytes())) {
         note(format_args!("note: cannot write the step summary {}: {}", Path::new(&path).display(), error.kind()));
     }
 }

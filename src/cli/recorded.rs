@@ -14,8 +14,8 @@ use crate::tasks::blocking;
 
 #[derive(Clone, Copy, clap::Args)]
 pub(super) struct Consent {
-    /// Run the scripts and programs that the run directory specifies, without asking for confirmation. Use it only if you trust the
-    /// directory
+    /// Run the scripts and programs that the run directory specifies, and write to its existing cluster, without asking for
+    /// confirmation. Use it only if you trust the directory
     #[arg(long)]
     pub(super) yes: bool,
 }

@@ -19,6 +19,7 @@ pub(super) fn is_local(scenario: &Scenario) -> bool {
 /// Starts the coordinator of a run, and leaves the record in a directory of this machine. Without `interrupted` it watches for Ctrl-C
 /// by itself.
 pub(super) async fn launch(mut run: PlannedRun, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
+    inputs::masking::learn_secrets(&mut run.options.scenario).map_err(|error| RunError::Refused(error.to_string()))?;
     match run.options.scenario.cluster.backend.coordinator_site() {
         CoordinatorSite::ThisMachine => {
             if let Some(script) = inputs::missing_script(&run.options.scenario) {

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::abort::Abort;
 use super::compressor::Compressor;
 use super::headroom::Headroom;
+use super::inputs::masking;
 use super::no_space::NoSpaceStop;
 use super::sale::TicketCounter;
 use super::setup::{LoadOrigin, Setup};
@@ -53,9 +54,9 @@ pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToke
     }
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));
     if matches!(setup.load, LoadOrigin::Program(_)) {
-        return Ok(vec![boxed(Recordable::new(readers, exec::recorded_values(&setup.options.scenario, &setup.keys)))]);
+        readers = vec![boxed(Recordable::new(readers, exec::recorded_values(&setup.options.scenario, &setup.keys)))];
     }
-    Ok(readers)
+    Ok(masking::around(readers, setup))
 }
 
 fn boxed(reader: impl Reader + 'static) -> Box<dyn Reader> {

@@ -190,7 +190,7 @@ fn a_page_is_for_this_machine_or_for_who_knows_the_token() {
     run.end(0);
 
     let run = Run::start_until(end, &short, &directory.path().join("guarded"), Some("correct-horse"));
-    assert!(run.url.ends_with("/?token=correct-horse"), "{}", run.url);
+    assert!(run.url.ends_with("/?token=***"), "{}", run.url);
     assert_eq!(run.request("GET /picture", None).0, 403);
     assert_eq!(run.request("GET /picture?token=wrong", None).0, 403);
     assert_eq!(run.request("GET /picture?token=correct-horse", Some("teacher.example:80")).0, 200);

@@ -77,6 +77,7 @@ mod runbook;
 mod rush;
 mod sale;
 mod scripts;
+mod secrets;
 mod seeded_bugs;
 mod shared_cluster;
 mod shop_cli;

@@ -81,6 +81,20 @@ impl Machine {
         fs::write(self.at("run/inputs.json"), inputs.to_string()).unwrap();
     }
 
+    /// Saves a copy of each of the run's files with it, as earlier builds did.
+    fn with_saved_files(self) -> Self {
+        fs::create_dir(self.at("run/inputs")).unwrap();
+        self.edit_inputs(|inputs| {
+            for file in inputs["files"].as_array_mut().unwrap() {
+                let path = PathBuf::from(file["path"].as_str().unwrap());
+                let copy = format!("inputs/{}", path.file_name().unwrap().display());
+                fs::write(self.at("run").join(&copy), fs::read(path).unwrap()).unwrap();
+                file["copy"] = json!(copy);
+            }
+        });
+        self
+    }
+
     /// Makes the run look as if an earlier build had recorded it just now.
     fn record_as_earlier_build(&self) {
         let _ = fs::remove_file(self.at("run/inputs.json"));
@@ -151,8 +165,27 @@ fn another_etcd_binary_is_pointed_out_and_a_recorded_path_needs_consent() {
 }
 
 #[test]
-fn a_saved_script_runs_on_another_machine_but_only_with_consent() {
-    let laptop = after_a_sale_with_a_script().share();
+fn a_script_is_not_saved_so_another_machine_asks_for_it_and_compares_its_hash() {
+    let ci = after_a_sale_with_a_script();
+    assert!(!ci.at("run/inputs").exists());
+    let laptop = ci.share();
+    drop(ci);
+    laptop.assert_refuses(&["--yes"], "the run needs ./start (SHA-256 ");
+    laptop.assert_refuses(&["--yes"], " and buy.py (SHA-256 ");
+    laptop.command(&["shrink", "run"]).run().expect_code(64).expect_unwrapped("copy the files to the current directory");
+
+    laptop.script("start", r#"exec python3 "$1""#);
+    fs::write(laptop.at("buy.py"), "other").unwrap();
+    laptop.assert_refuses(&[], "use buy.py, which differs from");
+    fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/buy.py"), laptop.at("buy.py")).unwrap();
+    laptop.assert_refuses(&[], "run the purchase script: ./start buy.py");
+    let output = laptop.rerun(&["--yes"]);
+    assert!(!output.expect_code(0).unwrapped().contains("differs") && laptop.at("executed").exists(), "{output}");
+}
+
+#[test]
+fn a_script_that_an_earlier_build_saved_runs_on_another_machine_but_only_with_consent() {
+    let laptop = after_a_sale_with_a_script().with_saved_files().share();
     // The artifacts of CI systems lose their permissions.
     fs::set_permissions(laptop.at("run/inputs/start"), fs::Permissions::from_mode(0o644)).unwrap();
     laptop.assert_refuses(&[], "run the purchase script: ./start buy.py");
@@ -161,11 +194,11 @@ fn a_saved_script_runs_on_another_machine_but_only_with_consent() {
 
     let result = laptop.rerun(&["--yes", "--json"]).expect_code(0).json();
     assert!(result["load"]["sold"].as_u64() > Some(0) && laptop.at("executed").exists(), "{}", result["load"]);
-    assert_eq!(fs::read(laptop.at("again/inputs/buy.py")).unwrap(), fs::read(laptop.at("run/inputs/buy.py")).unwrap());
+    assert!(!laptop.at("again/inputs").exists());
 }
 
 #[test]
-fn your_own_run_needs_no_consent_until_it_is_changed_or_needs_a_saved_file() {
+fn your_own_run_needs_no_consent_until_it_is_changed_or_needs_another_file() {
     let machine = after_a_sale_with_a_script();
     machine.script("start", "# edited\nexec python3 \"$1\"");
     fs::create_dir(machine.at("elsewhere")).unwrap();
@@ -178,7 +211,7 @@ fn your_own_run_needs_no_consent_until_it_is_changed_or_needs_a_saved_file() {
     machine.assert_refuses(&[], "run the purchase script");
     fs::write(machine.at("run/scenario.toml"), scenario).unwrap();
     fs::remove_file(machine.at("start")).unwrap();
-    machine.assert_refuses(&[], "use the saved file run/inputs/start");
+    machine.assert_refuses(&[], "the run needs ./start");
 
     machine.script("elsewhere/start", "exit 1");
     let output = machine.command(&["rerun", "../run"]).current_dir(machine.at("elsewhere")).run();
@@ -221,7 +254,7 @@ fn a_run_of_an_earlier_build_needs_no_consent_only_where_it_was_recorded() {
 
 #[test]
 fn the_question_names_the_file_that_would_really_run() {
-    let laptop = after_a_sale_with_a_script().share();
+    let laptop = after_a_sale_with_a_script().with_saved_files().share();
     laptop.script("run/notes.txt", "exit 1");
     laptop.edit_inputs(|inputs| inputs["files"][0] = json!({ "named": "./start", "path": "run/notes.txt" }));
     laptop.assert_refuses(&[], "use run/notes.txt in place of ./start");
@@ -229,7 +262,7 @@ fn the_question_names_the_file_that_would_really_run() {
 
 #[test]
 fn a_saved_file_must_be_unchanged_and_inside_the_run_directory() {
-    let laptop = after_a_sale_with_a_script().share();
+    let laptop = after_a_sale_with_a_script().with_saved_files().share();
     fs::copy(laptop.at("run/inputs/start"), laptop.at("outside")).unwrap();
     symlink(laptop.at("outside"), laptop.at("run/inputs/link")).unwrap();
     for (copy, reason) in [
@@ -244,7 +277,7 @@ fn a_saved_file_must_be_unchanged_and_inside_the_run_directory() {
 }
 
 #[test]
-fn credentials_are_not_saved_and_must_be_supplied() {
+fn credentials_are_not_even_hashed_and_must_be_supplied() {
     let ci = Machine::new();
     let secrets = [("api-token.txt", "hunter2"), ("client.pem", "-----BEGIN PRIVATE KEY-----"), (".pgpass", "x"), ("shop.conf", "x")];
     secrets.iter().for_each(|(name, content)| fs::write(ci.at(name), content).unwrap());
@@ -257,11 +290,11 @@ fn credentials_are_not_saved_and_must_be_supplied() {
     ci.record("quickstart", &["--set", &command]).expect_code(2);
     let laptop = ci.share();
     drop(ci);
-    assert_eq!(fs::read_dir(laptop.at("run/inputs")).unwrap().count(), 1);
     let files = &read_json(&laptop.at("run/inputs.json"))["files"];
-    assert_eq!([0, 1, 2].map(|file| files[file]["sha256"].is_string()), [true, false, false], "{files}");
+    assert_eq!([0, 1, 2, 3, 4].map(|file| files[file]["sha256"].is_string()), [true, false, true, false, false], "{files}");
 
-    laptop.assert_refuses(&["--yes"], "api-token.txt, which is neither on this machine nor saved");
+    laptop.assert_refuses(&["--yes"], ".pgpass and shop.conf, which are neither on this machine nor saved");
+    laptop.script("buy.sh", r#"while read order; do echo '{"conflict": true}'; done"#);
     secrets.iter().for_each(|(name, content)| fs::write(laptop.at(name), content).unwrap());
     laptop.rerun(&["--yes"]).expect_code(2);
     assert!(fs::read_to_string(laptop.at("again/scenario.toml")).unwrap().contains(laptop.at("api-token.txt").to_str().unwrap()));
@@ -291,9 +324,18 @@ fn a_catalogue_reaches_the_drivers_and_another_machine() {
     let other = machine.share();
     drop(machine);
     other.rerun(&[]).expect_code(0).expect_unwrapped("of 70,003 sold");
-    assert_eq!(fs::read_to_string(other.at("again/inputs/events.csv")).unwrap(), catalogue);
-    fs::write(other.at("run/inputs/events.csv"), catalogue.replace("200", "300")).unwrap();
+    let saved = fs::read_to_string(other.at("run/inputs/catalogue.json")).unwrap();
+    assert_eq!(fs::read_to_string(other.at("again/inputs/catalogue.json")).unwrap(), saved);
+    fs::write(other.at("run/inputs/catalogue.json"), saved.replace("20000", "30000")).unwrap();
     other.assert_refuses(&[], "was changed after the run");
+
+    // An earlier build saved the file itself.
+    fs::write(other.at("run/inputs/events.csv"), catalogue).unwrap();
+    other.edit_inputs(|inputs| {
+        inputs["files"][0]["copy"] = json!("inputs/events.csv");
+        inputs["files"][0]["copy_sha256"] = Value::Null;
+    });
+    other.rerun(&[]).expect_code(0).expect_unwrapped("of 70,003 sold");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Clusters that begin with a snapshot.
 
 mod data_directory;
-mod origin;
+pub mod origin;
 
 use std::fs;
 
@@ -47,36 +47,44 @@ async fn crash_points_write_only_below_the_prefix_of_the_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_small_snapshot_is_saved_for_a_rerun_unless_it_contains_a_private_key() {
+async fn a_rerun_asks_for_the_snapshot_unless_an_earlier_build_has_saved_it() {
     require_etcdutl();
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
     let mut origin = Origin::start(&etcd(), 1, &[]).await;
     origin.put_keys(20, b"mine").await;
     fs::rename(origin.save().await, at("small.db")).unwrap();
-    origin.put_keys(1, b"-----BEGIN PRIVATE KEY-----").await;
-    fs::rename(origin.save().await, at("secret.db")).unwrap();
     origin.stop().await;
-    let settings = ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms"];
-    for name in ["small", "secret"] {
-        let run = ticketcd(&["run", "kv", "--clients", "2", "--out", name]).set(&settings).set(&[&format!("cluster.snapshot='{name}.db'")]);
-        let printed = run.until(ENOUGH_OPERATIONS).current_dir(&directory).run().expect_code(0).unwrapped();
-        assert_eq!(printed.contains("the snapshot is saved with the run"), name == "small", "{printed}");
-        fs::remove_file(at(&format!("{name}.db"))).unwrap();
-    }
-    assert!(!at("secret/inputs").exists());
+    let settings =
+        ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "cluster.snapshot='small.db'"];
+    ticketcd(&["run", "kv", "--clients", "2", "--out", "small"])
+        .set(&settings)
+        .until(ENOUGH_OPERATIONS)
+        .current_dir(&directory)
+        .run()
+        .expect_code(0);
 
+    fs::create_dir(at("small/inputs")).unwrap();
+    fs::rename(at("small.db"), at("small/inputs/small.db")).unwrap();
     let rerun = || ticketcd(&["rerun", "small", "--json"]).current_dir(&directory).run();
+    rerun().expect_code(64).expect_unwrapped("the run needs small.db (SHA-256 ");
+
+    let mut inputs = read_json(&at("small/inputs.json"));
+    inputs["files"][0]["copy"] = "inputs/small.db".into();
+    fs::write(at("small/inputs.json"), inputs.to_string()).unwrap();
     assert_eq!(find_check(&rerun().expect_code(0).json(), "snapshot")["evidence"]["keys"], 20);
     fs::write(at("small/inputs/small.db"), "other").unwrap();
     rerun().expect_code(64).expect_unwrapped("was changed after the run");
     fs::remove_file(at("small/inputs/small.db")).unwrap();
     rerun().expect_code(64).expect_unwrapped("copy the file to the current directory");
+    // The edit has made it someone else's run.
+    fs::write(at("small.db"), "the user's own data").unwrap();
+    rerun().expect_code(64).expect_unwrapped("small.db, which is not the snapshot that the run used");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended"]
-async fn a_large_snapshot_is_not_saved_and_a_rerun_recognises_it_by_its_hash() {
+async fn a_rerun_recognises_a_snapshot_by_its_hash() {
     require_etcdutl();
     let mut origin = Origin::start(&etcd(), 1, &[]).await;
     origin.put_keys(20, &vec![b'x'; 60_000]).await;

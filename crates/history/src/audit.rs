@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::auth::Permission;
-use crate::coding::{ARRAY, Input, Output, Recorded, UNSIGNED, recorded};
+use crate::coding::{ARRAY, Input, Output, Recorded, UNSIGNED, Visitor, recorded};
 use crate::maintenance::Alarm;
 use crate::request::KeyValue;
 use crate::{MemberIndex, Nanos, Revision};
@@ -83,6 +83,13 @@ impl Recorded for Result<Box<AuditFacts>, AuditFailure> {
                 None => AuditFailure::decode(input).map(Err),
             },
             _ => None,
+        }
+    }
+
+    fn visit(&mut self, field: &str, visitor: &mut dyn Visitor) {
+        match self {
+            Ok(facts) => facts.visit(field, visitor),
+            Err(failure) => failure.visit(field, visitor),
         }
     }
 }

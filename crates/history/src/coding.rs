@@ -35,6 +35,16 @@ pub(crate) trait Recorded: Sized {
 
     /// `None` when something else comes next.
     fn decode(input: &mut Input<'_>) -> Option<Self>;
+
+    /// Shows the visitor all bytes and text within it. `field` is the name of the field that holds it.
+    fn visit(&mut self, _field: &str, _visitor: &mut dyn Visitor) {}
+}
+
+/// Sees, and may change, all bytes and text of an event, including those of fields that are added later.
+pub(crate) trait Visitor {
+    fn blob(&mut self, field: &str, blob: &mut Blob);
+
+    fn text(&mut self, text: &mut String);
 }
 
 /// What a frame has so far.
@@ -269,6 +279,14 @@ macro_rules! recorded {
                     _ => None,
                 }
             }
+
+            fn visit(&mut self, _: &str, visitor: &mut dyn $crate::coding::Visitor) {
+                match self {
+                    $(Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })? => {
+                        $crate::coding::visit_fields!(visitor: $($value)? $($($field)* $($optional)? $($added)?)?);
+                    })+
+                }
+            }
         }
     };
     ($name:ident { $($field:ident),* $(,)? $(; $($optional:ident),+)? $(+ $added:ident)? }) => {
@@ -282,6 +300,11 @@ macro_rules! recorded {
             fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
                 $crate::coding::decode_fields!(input: $($field),* $(; $($optional),+)? $(+ $added)?);
                 Some(Self { $($field,)* $($($optional,)+)? $($added,)? })
+            }
+
+            fn visit(&mut self, _: &str, visitor: &mut dyn $crate::coding::Visitor) {
+                let Self { $($field,)* $($($optional,)+)? $($added,)? } = self;
+                $crate::coding::visit_fields!(visitor: $($field)* $($($optional)+)? $($added)?);
             }
         }
     };
@@ -319,7 +342,17 @@ macro_rules! decode_fields {
     };
 }
 
-pub(crate) use {decode_fields, encode_fields, recorded};
+/// Visits the fields that these variables refer to.
+macro_rules! visit_fields {
+    ($visitor:ident:) => {
+        let _ = &$visitor;
+    };
+    ($visitor:ident: $($field:ident)+) => {
+        $($crate::coding::Recorded::visit($field, stringify!($field), $visitor);)+
+    };
+}
+
+pub(crate) use {decode_fields, encode_fields, recorded, visit_fields};
 
 recorded!(OrderKey { buyer, sequence });
 
@@ -399,6 +432,10 @@ impl Recorded for String {
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         std::str::from_utf8(input.string(TEXT)?).ok().map(str::to_owned)
     }
+
+    fn visit(&mut self, _: &str, visitor: &mut dyn Visitor) {
+        visitor.text(self);
+    }
 }
 
 impl Recorded for [u8; 32] {
@@ -422,6 +459,12 @@ impl<Value: Recorded> Recorded for Option<Value> {
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         if input.take(NULL) { Some(None) } else { Value::decode(input).map(Some) }
     }
+
+    fn visit(&mut self, field: &str, visitor: &mut dyn Visitor) {
+        if let Some(value) = self {
+            value.visit(field, visitor);
+        }
+    }
 }
 
 impl<Value: Recorded> Recorded for Box<Value> {
@@ -431,6 +474,10 @@ impl<Value: Recorded> Recorded for Box<Value> {
 
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         Value::decode(input).map(Self::new)
+    }
+
+    fn visit(&mut self, field: &str, visitor: &mut dyn Visitor) {
+        Value::visit(self, field, visitor);
     }
 }
 
@@ -443,6 +490,11 @@ impl<First: Recorded, Second: Recorded> Recorded for (First, Second) {
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         decode_fields!(input: first, second);
         Some((first, second))
+    }
+
+    fn visit(&mut self, field: &str, visitor: &mut dyn Visitor) {
+        self.0.visit(field, visitor);
+        self.1.visit(field, visitor);
     }
 }
 
@@ -466,6 +518,10 @@ impl<Element: Recorded> Recorded for Vec<Element> {
         input.lists -= 1;
         Some(list)
     }
+
+    fn visit(&mut self, field: &str, visitor: &mut dyn Visitor) {
+        self.iter_mut().for_each(|element| element.visit(field, visitor));
+    }
 }
 
 impl Recorded for Blob {
@@ -480,6 +536,10 @@ impl Recorded for Blob {
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         let span = input.span()?;
         input.blob(span)
+    }
+
+    fn visit(&mut self, field: &str, visitor: &mut dyn Visitor) {
+        visitor.blob(field, self);
     }
 }
 
@@ -496,6 +556,11 @@ impl Recorded for KeyValue {
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         let KeyValueSpans { key, value, create_revision, mod_revision, version, lease } = input.key_value()?;
         Some(Self { key: input.blob(key)?, value: input.blob(value)?, create_revision, mod_revision, version, lease })
+    }
+
+    fn visit(&mut self, _: &str, visitor: &mut dyn Visitor) {
+        let Self { key, value, .. } = self;
+        visit_fields!(visitor: key value);
     }
 }
 

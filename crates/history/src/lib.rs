@@ -11,6 +11,8 @@
 //! A run directory ([`run_dir`], [`run_info`]) is what people share, and [`sources`] says what evidence it has. Its history file is written
 //! ([`writer`]) and read ([`reader`], [`read_ahead`]) in frames, and the reader reports any change after the run ([`integrity`]).
 //!
+//! No file of a run and no message may contain the user's [`secrets`].
+//!
 //! The package also holds what both the recording and the evaluating half need to know: etcd's [`known_bugs`], and how to print a [`quantity`].
 
 pub mod annotation;
@@ -61,6 +63,7 @@ pub mod restore;
 pub mod run_dir;
 pub mod run_file;
 pub mod run_info;
+pub mod secrets;
 pub mod shortage;
 pub mod snapshot;
 pub mod sources;

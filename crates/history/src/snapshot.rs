@@ -2,6 +2,9 @@
 //!
 //! They are somebody's own data: the record has their names and positions, but of each value only a hash.
 
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
+
 use serde::{Deserialize, Serialize};
 
 use crate::coding::recorded;
@@ -43,7 +46,7 @@ pub struct KeyState {
     pub version: i64,
     /// 0 without one.
     pub lease: i64,
-    /// The first eight bytes of the value's BLAKE3 hash.
+    /// A keyed hash of the value. The key is forgotten with the process, so a short value cannot be guessed from its hash.
     pub value_hash: u64,
 }
 
@@ -51,8 +54,8 @@ recorded!(KeyState { key, create_revision, mod_revision, version, lease, value_h
 
 impl From<KeyValue> for KeyState {
     fn from(kv: KeyValue) -> Self {
-        let hash = blake3::hash(kv.value.as_bytes());
-        let value_hash = hash.as_bytes().iter().take(8).fold(0, |hash, byte| (hash << 8) | u64::from(*byte));
+        static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        let value_hash = KEY.hash_one(kv.value.as_bytes());
         let KeyValue { key, create_revision, mod_revision, version, lease, .. } = kv;
         Self { key, create_revision, mod_revision, version, lease, value_hash }
     }

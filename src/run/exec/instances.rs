@@ -55,8 +55,6 @@ pub(super) struct Launch {
     pub(super) settings: types::Program,
     /// The directory of the instances' logs.
     pub(super) logs: PathBuf,
-    /// What must not appear in them.
-    pub(super) secrets: Vec<String>,
     pub(super) sink: Sink,
 }
 
@@ -140,7 +138,7 @@ impl Instances {
     pub(super) async fn start(self: &Arc<Self>) -> io::Result<JoinSet<()>> {
         let mut tasks = JoinSet::new();
         for instance in self.all() {
-            let output = self.is_named().then(|| Output::create(&self.launch.logs, instance, &self.launch.secrets)).transpose()?;
+            let output = self.is_named().then(|| Output::create(&self.launch.logs, instance)).transpose()?;
             let program = self.start_one(instance).await?;
             tasks.spawn(boxed(Arc::clone(self).supervise(instance, program, output)));
         }

@@ -23,6 +23,7 @@ use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::program::{ProgramInfo, ProgramStop};
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::{RunInfo, StockLayout, WorkloadKind};
+use ticketcd_history::secrets;
 use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_load::write_dataset;
 use ticketcd_model::Keyspace;
@@ -71,6 +72,7 @@ impl Exec {
         capabilities: &Capabilities,
     ) -> Result<Self, RunError> {
         let scenario = &options.scenario;
+        secrets::add_from_command(command.iter().chain(&setup).filter_map(|word| word.to_str()));
         let file = command.first().cloned().unwrap_or_default();
         program::find(&file).map_err(|error| {
             let file = printable::cell(&file.to_string_lossy());
@@ -281,6 +283,9 @@ fn tls(security: &Security) -> Option<std::io::Result<Tls>> {
 fn launch(context: &RunContext<'_>, exec: &Exec) -> Result<Launch, InvalidReason> {
     let Security { user, ca_certificate, certificate, key, .. } = security(context)?;
     let (user, password) = user.unzip();
+    if let Some(password) = &password {
+        secrets::add(variables::PASSWORD, password);
+    }
     let mut environment = vec![
         ("ETCDCTL_ENDPOINTS", Some(exec.urls.join(","))),
         (variables::USER, user),
@@ -295,7 +300,6 @@ fn launch(context: &RunContext<'_>, exec: &Exec) -> Result<Launch, InvalidReason
         endpoints: exec.urls.clone(),
         environment,
         settings: context.scenario.program.clone(),
-        secrets: exec.web_shop.iter().flat_map(|shop| shop.secrets()).collect(),
         logs: context.setup.directory.join("instances"),
         sink: context.sink.clone(),
     })

@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use ticketcd_history::program::Instance;
+use ticketcd_history::secrets;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 /// A longer line is broken, and what does not fit into the log goes only to standard error.
@@ -16,28 +17,30 @@ pub(super) struct Output {
     lead: String,
     log: File,
     logged: usize,
-    secrets: Vec<String>,
 }
 
 impl Output {
-    pub(super) fn create(directory: &Path, instance: Instance, secrets: &[String]) -> io::Result<Self> {
+    pub(super) fn create(directory: &Path, instance: Instance) -> io::Result<Self> {
         fs::create_dir_all(directory)?;
-        // A program may print its secrets.
+        // A program may print secrets that we don't know.
         let log = File::options().write(true).create_new(true).mode(0o600).open(directory.join(format!("{}.log", instance.name())))?;
-        Ok(Self { lead: format!("{} | ", instance.name()), log, logged: 0, secrets: secrets.to_vec() })
+        Ok(Self { lead: format!("{} | ", instance.name()), log, logged: 0 })
     }
 
     /// Returns when the pipe is closed.
     pub(super) async fn copy(&mut self, pipe: impl AsyncRead + Unpin) {
         let mut pipe = BufReader::new(pipe);
         let mut terminal = tokio::io::stderr();
-        loop {
-            let mut line = self.lead.clone().into_bytes();
-            let Ok(1..) = (&mut pipe).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await else { break };
-            if !self.secrets.is_empty() {
-                let text = String::from_utf8_lossy(&line.split_off(self.lead.len())).into_owned();
-                line.extend(self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***")).bytes());
+        let mut masked = secrets::Stream::of_program();
+        let mut is_over = false;
+        while !is_over {
+            let mut piece = Vec::new();
+            is_over = !matches!((&mut pipe).take(LINE_BYTES_MAX).read_until(b'\n', &mut piece).await, Ok(1..));
+            let piece = masked.pass(&piece);
+            if piece.is_empty() {
+                continue;
             }
+            let mut line = [self.lead.as_bytes(), &piece].concat();
             // Neither a full disk nor a closed terminal is to stop the program.
             if self.logged < LOG_BYTES_MAX && self.log.write_all(&line[self.lead.len()..]).is_ok() {
                 self.logged += line.len();

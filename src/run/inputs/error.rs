@@ -18,8 +18,14 @@ pub enum InputError {
     Malformed { path: PathBuf, error: serde_json::Error },
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
-    #[error("the run needs {path}, which is neither on this machine nor saved with the run; copy the file to the current directory")]
-    MissingFile { path: String },
+    #[error(
+        "the run needs {}, which {} neither on this machine nor saved with the run; get what is missing from whoever made the run, and \
+         copy {} to the current directory",
+        files.join(" and "),
+        if files.len() == 1 { "is" } else { "are" },
+        if files.len() == 1 { "the file" } else { "the files" }
+    )]
+    MissingFiles { files: Vec<String> },
     #[error("{} was changed after the run, because its SHA-256 is not the recorded one; get an intact copy of the run", path.display())]
     ChangedCopy { path: PathBuf },
     #[error("the run's copy of its catalogue is missing; use `ticketcd run {}/scenario.toml` with --catalogue and --seed", directory.display())]

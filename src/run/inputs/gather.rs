@@ -1,4 +1,4 @@
-//! Describing the inputs of a run before it starts, and saving those that may be shared.
+//! Describing the inputs of a run before it starts, and saving its parsed catalogue.
 
 use std::fs;
 use std::io;
@@ -8,30 +8,30 @@ use std::path::Path;
 use itertools::Itertools as _;
 use sha2::{Digest, Sha256};
 use ticketcd_base::settings::types::Dataset;
-use ticketcd_base::terminal::announce_once;
 use ticketcd_history::blob::to_hex;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::EtcdInfo;
-use ticketcd_testbed::{release, snapshot};
+use ticketcd_shop::dataset::listing;
+use ticketcd_testbed::release;
 
 use super::references::{self, Role};
-use super::{COPY_BYTES_MAX, EtcdInput, FileInput, Inputs, SNAPSHOT_BYTES_MAX, sha256_of};
+use super::{EtcdInput, FileInput, Inputs, masking, sha256_of};
 use crate::scenario::Scenario;
 
-/// The folder of a run directory that contains the saved files.
+/// The parsed catalogue, and its folder in a run directory.
+const CATALOGUE: &str = "inputs/catalogue.json";
 const COPIES: &str = "inputs";
 
-/// An argument of a script whose file name contains one of these is taken for a credential.
+/// An argument of a script whose file name contains one of these is taken for a credential, and is not even hashed.
 const SECRET_NAMES: [&str; 10] = ["key", "secret", "token", "passw", "credential", "kubeconfig", ".env", ".netrc", ".p12", "id_"];
 
 /// The scenario and the inputs of a run, ready to be written to its directory.
 #[derive(Default)]
 pub(in crate::run) struct Gathered {
-    /// The text of the scenario. It names a cached etcd by its version, which means the same on any machine.
+    /// The text of the scenario. It names a cached etcd by its version, which means the same on any machine, and has no secrets.
     pub(in crate::run) scenario: String,
     inputs: Inputs,
-    /// The name and the content of each saved file.
-    copies: Vec<(String, Vec<u8>)>,
+    catalogue: Option<Vec<u8>>,
 }
 
 impl Gathered {
@@ -46,7 +46,8 @@ impl Gathered {
             }
         }
         inputs.etcd.extend(builds.into_iter().map(|(_, build)| build).unique());
-        let mut gathered = Self { scenario: scenario.to_toml(), inputs, copies: Vec::new() };
+        masking::hide_secrets(&mut scenario);
+        let mut gathered = Self { scenario: scenario.to_toml(), inputs, catalogue: None };
         gathered.add_catalogue(&scenario.dataset);
         for (role, named) in references::files(&scenario).into_iter().unique_by(|(_, named)| named.clone()) {
             gathered.add_file(role, named);
@@ -58,47 +59,30 @@ impl Gathered {
         let Some((file, listing)) = dataset.catalogue.as_ref().zip(dataset.listing()) else { return };
         let named = file.path.display().to_string();
         let path = std::path::absolute(&named).map_or_else(|_| named.clone(), |path| path.display().to_string());
-        let copy = self.add_copy(&file.path.file_name().unwrap_or_default().to_string_lossy(), listing.bytes.clone());
-        self.inputs.files.push(FileInput { named, path, sha256: Some(to_hex(&Sha256::digest(&listing.bytes))), copy: Some(copy) });
+        let saved = listing::to_saved(listing);
+        let copy_sha256 = Some(to_hex(&Sha256::digest(&saved)));
+        self.inputs.files.push(FileInput {
+            named,
+            path,
+            sha256: Some(listing.sha256.clone()),
+            copy: Some(CATALOGUE.to_owned()),
+            copy_sha256,
+        });
+        self.catalogue = Some(saved);
     }
 
     fn add_file(&mut self, role: Role, named: String) {
         let Ok(path) = std::path::absolute(&named) else { return };
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let (sha256, copy) = match role {
-            Role::Secret => (None, None),
-            Role::Snapshot => match read_small(&path, SNAPSHOT_BYTES_MAX).filter(|content| is_like_a_fixture(content)) {
-                Some(content) => {
-                    let (sha256, copy) = (to_hex(&Sha256::digest(&content)), self.add_copy(&name, content));
-                    announce_once(&format!(
-                        "note: the snapshot is saved with the run as {copy}, with all its values. If they are confidential, delete \
-                         that file before you share the run"
-                    ));
-                    (Some(sha256), Some(copy))
-                }
-                None => (sha256_of(&path), None),
-            },
-            Role::Certificate => (sha256_of(&path), None),
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let sha256 = match role {
+            Role::Secret => None,
+            Role::Snapshot | Role::Certificate => sha256_of(&path),
             _ if !path.is_file() => return,
             Role::Program if references::installed_name(&named).is_some() => return,
-            Role::Argument if is_named_like_a_secret(&name) || is_hidden_or_private(&path, &name) => (None, None),
-            Role::Program | Role::Script | Role::Argument => match read_small(&path, COPY_BYTES_MAX) {
-                Some(content) if has_private_key(&content) => (None, None),
-                Some(content) => (Some(to_hex(&Sha256::digest(&content))), Some(self.add_copy(&name, content))),
-                None => (sha256_of(&path), None),
-            },
+            Role::Argument if is_named_like_a_secret(&name) || is_hidden_or_private(&path, &name) => None,
+            Role::Program | Role::Script | Role::Argument => sha256_of(&path),
         };
-        self.inputs.files.push(FileInput { named, path: path.display().to_string(), sha256, copy });
-    }
-
-    /// A copy keeps its file name, because interpreters go by the extension. Returns its path in the run directory.
-    fn add_copy(&mut self, name: &str, content: Vec<u8>) -> String {
-        let mut copy = format!("{COPIES}/{name}");
-        if self.copies.iter().any(|(other, _)| *other == copy) {
-            copy = format!("{COPIES}/{}-{name}", self.copies.len() + 1);
-        }
-        self.copies.push((copy.clone(), content));
-        copy
+        self.inputs.files.push(FileInput { named, path: path.display().to_string(), sha256, copy: None, copy_sha256: None });
     }
 
     pub(in crate::run) fn write(self, directory: &Path) -> io::Result<()> {
@@ -107,9 +91,9 @@ impl Gathered {
     }
 
     fn write_inputs(self, directory: &Path) -> io::Result<()> {
-        for (copy, content) in &self.copies {
+        if let Some(catalogue) = &self.catalogue {
             fs::create_dir_all(directory.join(COPIES))?;
-            fs::write(directory.join(copy), content)?;
+            fs::write(directory.join(CATALOGUE), catalogue)?;
         }
         self.inputs.write(directory)
     }
@@ -139,15 +123,6 @@ fn describe_etcd(name: &str, first: &EtcdInfo) -> Option<EtcdInput> {
     Some(EtcdInput { named: if is_cached { version.clone() } else { path.clone() }, path, version, sha256 })
 }
 
-fn read_small(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
-    path.metadata().ok().filter(|file| file.is_file() && file.len() <= bytes_max).and_then(|_| fs::read(path).ok())
-}
-
-/// Compression hides both the size of a backup and the private keys in it, so the unpacked database decides.
-fn is_like_a_fixture(file: &[u8]) -> bool {
-    snapshot::bare_database(file, SNAPSHOT_BYTES_MAX).is_some_and(|database| !has_key_marker(&database))
-}
-
 fn is_named_like_a_secret(name: &str) -> bool {
     let name = name.to_lowercase();
     !references::has_script_extension(&name) && SECRET_NAMES.iter().any(|part| name.contains(part))
@@ -157,48 +132,4 @@ fn is_named_like_a_secret(name: &str) -> bool {
 fn is_hidden_or_private(path: &Path, name: &str) -> bool {
     let is_private = path.metadata().is_ok_and(|file| file.mode() & 0o044 == 0);
     !references::has_script_extension(name) && (name.starts_with('.') || is_private)
-}
-
-/// Only text is searched, because any program that reads keys contains their marker.
-fn has_private_key(content: &[u8]) -> bool {
-    std::str::from_utf8(content).is_ok() && has_key_marker(content)
-}
-
-fn has_key_marker(content: &[u8]) -> bool {
-    String::from_utf8_lossy(content).contains("PRIVATE KEY-----")
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::Read as _;
-
-    use super::*;
-
-    fn is_saved(content: &[u8]) -> bool {
-        let (file, mut gathered) = (tempfile::NamedTempFile::new().unwrap(), Gathered::default());
-        fs::write(&file, content).unwrap();
-        gathered.add_file(Role::Snapshot, file.path().display().to_string());
-        !gathered.copies.is_empty()
-    }
-
-    fn gzip(content: &[u8]) -> Vec<u8> {
-        let mut packed = Vec::new();
-        flate2::read::GzEncoder::new(content, flate2::Compression::fast()).read_to_end(&mut packed).unwrap();
-        packed
-    }
-
-    #[test]
-    fn compression_hides_neither_the_size_of_a_snapshot_nor_a_private_key() {
-        // A database is recognised by the magic number behind its first page header.
-        let header = [&[0; 16][..], &0xed0c_daed_u32.to_le_bytes()].concat();
-        for (more, expected) in [(Vec::new(), true), (vec![0; 1 << 20], false), (b"-----BEGIN PRIVATE KEY-----".to_vec(), false)] {
-            let database = [header.clone(), more].concat();
-            assert!(!is_saved(&gzip(&gzip(&database))));
-            for file in [gzip(&database), zstd::encode_all(&database[..], 1).unwrap(), database] {
-                assert_eq!(is_saved(&file), expected);
-            }
-        }
-        let tar = [&[0; 257][..], b"ustar", &[0; 250], &header].concat();
-        assert!(!is_saved(&tar) && !is_saved(&gzip(&tar)));
-    }
 }

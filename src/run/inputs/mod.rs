@@ -1,14 +1,15 @@
 //! What a run depends on outside its scenario: etcd binaries, a catalogue, scripts, snapshots and credentials.
 //!
-//! A run describes these inputs in `inputs.json` and keeps copies of its catalogue, its scripts and a small snapshot in `inputs/`.
-//! [`Restorer`] uses both to repeat the run on another machine. No verdict depends on these files, and the runs of earlier builds don't
-//! have them.
+//! A run describes these inputs in `inputs.json`, by their paths and hashes. A run directory is meant to be published, so it has a copy of
+//! none of them, apart from the parsed catalogue in `inputs/`. [`Restorer`] finds the files again to repeat the run, and also uses the
+//! scripts and snapshots that earlier builds saved. No verdict depends on these files, and the oldest runs don't have them.
 
 mod consent;
 mod earlier_run;
 mod error;
 mod find_etcd;
 mod gather;
+pub(super) mod masking;
 mod references;
 mod restore;
 mod signature;
@@ -29,12 +30,8 @@ pub use restore::Restorer;
 /// The file of a run directory that describes its inputs.
 const MANIFEST: &str = "inputs.json";
 
-/// The largest file that is saved with a run. A matrix has a copy in each of its runs.
+/// The largest script or snapshot that is read from a run directory.
 const COPY_BYTES_MAX: u64 = 16 << 20;
-
-/// The largest snapshot that is saved with a run, when unpacked. A snapshot contains the user's data, and run directories get shared, so
-/// the limit is meant to admit a test fixture and to exclude a production backup.
-const SNAPSHOT_BYTES_MAX: u64 = 1 << 20;
 
 /// The content of `inputs.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -70,6 +67,9 @@ struct FileInput {
     /// Its saved copy, relative to the run directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     copy: Option<String>,
+    /// Set if the copy is not the file itself, but what was read from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    copy_sha256: Option<String>,
 }
 
 impl Inputs {

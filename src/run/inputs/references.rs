@@ -53,6 +53,17 @@ pub(super) fn hooks(external: &mut External) -> impl Iterator<Item = &mut String
     [&mut hooks.kill, &mut hooks.terminate, &mut hooks.start, &mut hooks.pause, &mut hooks.resume].into_iter().flatten()
 }
 
+/// The text of a scenario that is run as a command or passed to one: the words of a purchase script, hooks and etcd's flags.
+pub(super) fn commands(scenario: &mut Scenario) -> Vec<&mut String> {
+    let mut words = Vec::new();
+    if let Strategy::Command(command) = &mut scenario.load.strategy {
+        words.extend(&mut command.run);
+    }
+    words.extend(scenario.cluster.external.iter_mut().flat_map(hooks));
+    words.extend(&mut scenario.cluster.flags);
+    words
+}
+
 /// The paths in a scenario, other than those of etcd.
 pub(super) fn files(scenario: &Scenario) -> Vec<(Role, String)> {
     let mut found = Vec::new();

@@ -40,6 +40,8 @@ pub struct Restorer {
     builds: Vec<(String, EtcdInput)>,
     /// The saved files that are needed, by the place that they will be copied to.
     copies: BTreeMap<PathBuf, SavedFile>,
+    /// The files that the user has to supply.
+    missing: Vec<String>,
     actions: Vec<String>,
     notes: Vec<String>,
 }
@@ -80,6 +82,9 @@ impl Restorer {
         for (role, named) in references::files(&scenario) {
             moved.extend(self.find_file(&run, role, &named)?.filter(|path| *path != named).map(|path| (key(role, &named), path)));
         }
+        if !self.missing.is_empty() {
+            return Err(InputError::MissingFiles { files: self.missing.drain(..).unique().collect() });
+        }
         if !run.is_own {
             // The commands are shown as they were recorded, and before the saved files that they use.
             self.actions.splice(actions_before..actions_before, consent::actions(&scenario));
@@ -103,13 +108,14 @@ impl Restorer {
     fn saved_catalogue(&mut self, run: &Recording<'_>, named: &Path, names: &ColumnNames) -> Result<Arc<Listing>, InputError> {
         let recorded = run.inputs.files.iter().find(|file| Path::new(&file.named) == named);
         let is_saved = |file: &&FileInput| file.copy.as_ref().is_some_and(|copy| run.directory.join(copy).exists());
-        let Some(FileInput { path, sha256: Some(sha256), copy: Some(copy), .. }) = recorded.filter(is_saved) else {
+        let Some(FileInput { path, sha256: Some(sha256), copy: Some(copy), copy_sha256, .. }) = recorded.filter(is_saved) else {
             return Err(InputError::NoCatalogue { directory: run.directory.to_owned() });
         };
         if run.is_own && sha256_of(Path::new(path)).is_some_and(|now| now != *sha256) {
             self.notes.push(format!("{path} has changed since the run, so the saved copy of the catalogue is used"));
         }
-        let bytes = SavedFile { run_directory: run.directory.to_owned(), name: copy.clone(), sha256: sha256.clone() }.read()?;
+        let sha256 = copy_sha256.as_ref().unwrap_or(sha256).clone();
+        let bytes = SavedFile { run_directory: run.directory.to_owned(), name: copy.clone(), sha256 }.read(listing::SAVED_BYTES_MAX)?;
         listing::parse_with(bytes, names).map(Arc::new).map_err(|error| InputError::Catalogue { path: run.directory.join(copy), error })
     }
 
@@ -195,7 +201,7 @@ impl Restorer {
             return Ok(references::installed_name(named).filter(|_| is_missing_program).map(str::to_owned));
         }
         let (sha256, copy) = recorded.map_or((None, None), |file| (file.sha256.as_ref(), file.copy.as_ref()));
-        // The manual tells users to delete a saved snapshot before they share a run with someone who must not see its data.
+        // Users may have deleted the snapshot that an earlier build saved, so that they could share the run.
         let copy = copy.filter(|copy| role != Role::Snapshot || run.directory.join(copy).exists());
         let original = recorded.map_or(named, |file| &file.path);
         // The user supplies a file that is not saved by putting it into the current directory.
@@ -223,19 +229,27 @@ impl Restorer {
                     self.notes.push(format!("{other} differs from the file that the run used (SHA-256 {sha256:.12}){saved}"));
                 }
                 // The current directory may be a stranger's too, so a file there is not trusted for having the right name.
-                if other != original && !matches!(role, Role::Snapshot | Role::Certificate) {
+                if !run.is_own && role == Role::Snapshot {
+                    // Its key names would end up in the new run.
+                    self.actions.push(format!("start from your data in {other}, which is not the snapshot that the run used"));
+                } else if !run.is_own && sha256.is_some() && is_word_of_command {
+                    self.actions.push(format!("use {other}, which differs from the {original} that the run used"));
+                } else if other != original && !matches!(role, Role::Snapshot | Role::Certificate) {
                     self.actions.push(format!("use {other} in place of {original}"));
                 }
                 Ok(Some(other))
             }
             // A snapshot is only read, so it needs no consent and can stay where it is.
             (None, Some((sha256, copy))) if role == Role::Snapshot => {
-                SavedFile { run_directory: run.directory.to_owned(), name: copy.clone(), sha256: sha256.clone() }.read()?;
+                SavedFile { run_directory: run.directory.to_owned(), name: copy.clone(), sha256: sha256.clone() }.read(COPY_BYTES_MAX)?;
                 let path = run.directory.join(copy);
                 Ok(Some(std::path::absolute(&path).unwrap_or(path).display().to_string()))
             }
             (None, Some((sha256, copy))) => self.plan_copy(run, copy, sha256).map(Some),
-            (None, None) => Err(InputError::MissingFile { path: named.to_owned() }),
+            (None, None) => {
+                self.missing.push(sha256.map_or_else(|| named.to_owned(), |sha256| format!("{named} (SHA-256 {sha256:.12})")));
+                Ok(None)
+            }
         }
     }
 
@@ -268,8 +282,8 @@ impl Recording<'_> {
 
 impl SavedFile {
     /// Its content, if that is still the recorded one.
-    fn read(&self) -> Result<Vec<u8>, InputError> {
-        let content = run_file::read(&self.run_directory, &self.name, COPY_BYTES_MAX)?;
+    fn read(&self, bytes_max: u64) -> Result<Vec<u8>, InputError> {
+        let content = run_file::read(&self.run_directory, &self.name, bytes_max)?;
         if to_hex(&Sha256::digest(&content)) != self.sha256 {
             return Err(InputError::ChangedCopy { path: self.run_directory.join(&self.name) });
         }
@@ -277,7 +291,7 @@ impl SavedFile {
     }
 
     fn copy_to(&self, target: &Path) -> Result<(), InputError> {
-        write_executable(target, &self.read()?).map_err(|error| InputError::Unwritable { path: target.to_owned(), error })
+        write_executable(target, &self.read(COPY_BYTES_MAX)?).map_err(|error| InputError::Unwritable { path: target.to_owned(), error })
     }
 }
 

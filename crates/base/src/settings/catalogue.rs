@@ -69,8 +69,8 @@ pub struct Listing {
     pub first_rows: Vec<String>,
     /// What the reader guessed or left out, for the user to see.
     pub remarks: Vec<String>,
-    /// The file as it was read, for the copy in the run directory. It is empty in the run's other processes.
-    pub bytes: Vec<u8>,
+    /// The SHA-256 of the file as it was read. It is empty in the run's other processes.
+    pub sha256: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -10,14 +10,16 @@ use std::fmt::Display;
 use std::io::Write;
 use std::sync::Mutex;
 
+use ticketcd_history::secrets;
+
 pub use screen::{BAD, COLUMNS, GOOD, Screen, TITLE, WARNING, is_coloured};
 pub use table::Table;
 
-/// Prints a line on standard error. When nobody reads it any more (`2>&1 | head`), the line is lost and the command goes on: the
+/// Prints a line on standard error, with secrets masked. When nobody reads it any more (`2>&1 | head`), the line is lost and the command goes on: the
 /// macros of the standard library would panic instead.
 pub fn note(line: impl Display) {
     // A line that cannot be printed cannot be reported either.
-    let _ = writeln!(std::io::stderr(), "{line}");
+    let _ = writeln!(std::io::stderr(), "{}", secrets::mask(&line.to_string()));
 }
 
 /// Prints a message on standard error, wrapped to the terminal. It may quote text from outside.

@@ -109,8 +109,10 @@ impl Screen {
     /// A message of one or more lines. On a terminal, a line that is too long continues below its first word; elsewhere, where
     /// programs may search it, each line stays whole.
     pub fn message(self, text: &str) -> String {
+        // A secret could no longer be found once it is wrapped.
+        let text = ticketcd_history::secrets::mask(text);
         if !self.is_terminal() {
-            return text.to_owned();
+            return text.into_owned();
         }
         let wrapped = |line: &str| {
             let (lead, text) = line.split_at(lead_length(line));

@@ -4,6 +4,7 @@ use itertools::Itertools;
 
 use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::{Compare, CompareTarget, KeyValue, Relation};
+use ticketcd_history::secrets::is_masked;
 use ticketcd_history::{Blob, Revision};
 
 /// A compare that does not hold.
@@ -34,6 +35,12 @@ pub(crate) fn find_failure<'call, 'key>(
 pub(crate) fn is_decidable(compare: &Compare) -> bool {
     let is_equality = matches!(compare.relation, Relation::Equal | Relation::NotEqual) && compare.range_end.is_empty();
     is_equality || !matches!(&compare.target, CompareTarget::Value(value) if is_hashed(value))
+}
+
+/// Whether a compare depends on the order of values, and a masked secret has hidden that order. `keys` finds those in its range.
+pub(crate) fn is_order_masked<'key, Keys: Iterator<Item = &'key KeyValue>>(compare: &Compare, keys: impl FnOnce() -> Keys) -> bool {
+    let (CompareTarget::Value(value), Relation::Greater | Relation::Less) = (&compare.target, compare.relation) else { return false };
+    is_masked(&value.read()) || keys().any(|kv| is_masked(&kv.value.read()))
 }
 
 fn holds(compare: &Compare, kv: &KeyValue) -> bool {

@@ -4,6 +4,7 @@
 
 use quick_junit::{TestCaseStatus, TestSuite};
 use ticketcd_base::printable;
+use ticketcd_history::secrets;
 
 use crate::deciding::decide::unmet;
 use crate::deciding::expectation::Expectation;
@@ -59,7 +60,7 @@ impl Ending {
     }
 
     pub fn aborted(error: &dyn std::error::Error) -> Self {
-        Self { outcome: CommandOutcome::Aborted, reasons: vec![printable::lines(&error.to_string()).into_owned()] }
+        Self { outcome: CommandOutcome::Aborted, reasons: vec![printable::lines(&secrets::mask(&error.to_string())).into_owned()] }
     }
 
     /// What goes above the summary of the runs.

@@ -6,11 +6,12 @@ use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use serde::de::DeserializeOwned;
 use ticketcd_history::Blob;
+use ticketcd_history::secrets;
 use ticketcd_model::Keyspace;
 use ticketcd_model::records::{EventRecord, User};
 
 use super::api::{Api, Field};
-use super::template::{ENVIRONMENT, Named, OF_USER, for_url, named, placeholders};
+use super::template::{ENVIRONMENT, Named, OF_USER, named, placeholders};
 use crate::dataset::{Catalogue, CatalogueEvent, Dataset};
 
 /// The description cannot work with this dataset or in this environment.
@@ -38,12 +39,6 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// The credentials, in the forms in which a shop may log them.
-    pub fn secrets(&self) -> Vec<String> {
-        let values = self.environment.iter().filter_map(|(_, value)| value.as_str());
-        values.flat_map(|value| [value.to_owned(), for_url(value).into_owned()]).dedup().collect()
-    }
-
     /// # Errors
     /// When an environment variable is missing, or a request could not say which tickets it means.
     pub fn new(api: &Api, dataset: &Dataset, keys: &Keyspace, buyers: u32) -> Result<Self, Unsuitable> {
@@ -79,7 +74,10 @@ fn record<Record: DeserializeOwned>(stored: &FxHashMap<&Blob, &Blob>, key: &Blob
 fn environment(api: &Api) -> Result<Vec<Named>, Unsuitable> {
     let variables = api.requests().flat_map(|request| request.placeholders()).filter_map(|(_, name)| name.strip_prefix(ENVIRONMENT));
     let read = |variable: &str| match std::env::var(variable) {
-        Ok(value) if !value.is_empty() => Ok((format!("{ENVIRONMENT}{variable}").into(), value.into())),
+        Ok(value) if !value.is_empty() => {
+            secrets::add(variable, &value);
+            Ok((format!("{ENVIRONMENT}{variable}").into(), value.into()))
+        }
         _ => Err(Unsuitable::NoVariable(variable.to_owned())),
     };
     variables.unique().map(read).collect()

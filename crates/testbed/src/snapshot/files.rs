@@ -66,19 +66,6 @@ impl Files {
     }
 }
 
-/// The database in a file that contains nothing else, unpacked. `None` if it is larger than `bytes_max`, and for a tar or zip archive,
-/// which can hold any other file too.
-pub fn bare_database(file: &[u8], bytes_max: u64) -> Option<Vec<u8>> {
-    let content: Box<dyn Read + '_> = match Format::of(file) {
-        Format::Archive(Container::Gzip) => Box::new(MultiGzDecoder::new(file)),
-        Format::Archive(Container::Zstd) => Box::new(zstd::Decoder::new(file).ok()?),
-        _ => Box::new(file),
-    };
-    let mut database = Vec::new();
-    content.take(bytes_max + 1).read_to_end(&mut database).ok()?;
-    (database.len() as u64 <= bytes_max && Format::of(&database) == Format::Database).then_some(database)
-}
-
 const WAL: &str = ".wal";
 const RAFT_SNAPSHOT: &str = ".snap";
 

@@ -28,7 +28,6 @@ use ticketcd_history::run_info::Restored;
 
 pub(crate) use database::has_valid_hash;
 pub use error::{Blocker, Problem, SnapshotError};
-pub use files::bare_database;
 pub(crate) use revisions::Revisions;
 
 use ticketcd_base::platform;

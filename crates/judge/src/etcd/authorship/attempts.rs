@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::content::{Way, difference, event_anchors, lock_name, sent_anchor, ways};
 use super::{ALTERED, REFUSED_BUT_WRITTEN, TWICE_APPLIED, UNAUTHORED, WRITTEN_DESPITE_COMPARE};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::compare::{describe_compares, find_failure, is_decidable};
+use crate::core::compare::{describe_compares, find_failure, is_decidable, is_order_masked};
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::spill::ValueBudget;
 use crate::etcd::calls::Call;
@@ -263,9 +263,15 @@ impl Attempt {
                 return None;
             }
             if versions.covers(before) {
-                return find_failure(compare, versions.range(KeyRange::new(&compare.key, &compare.range_end), before));
+                let keys = || versions.range(KeyRange::new(&compare.key, &compare.range_end), before);
+                if is_order_masked(compare, keys) {
+                    is_unknown = true;
+                    return None;
+                }
+                return find_failure(compare, keys());
             }
             let kept = delivered.kept.iter().find(|kept| compare.range_end.is_empty() && kept.key == compare.key);
+            let kept = kept.filter(|kept| !is_order_masked(compare, || std::iter::once(*kept)));
             is_unknown |= kept.is_none();
             find_failure(compare, std::iter::once(kept?).filter(|kept| !kept.is_bare()))
         });

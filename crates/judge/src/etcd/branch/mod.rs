@@ -14,7 +14,7 @@ use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall};
-use crate::core::compare::{FailedCompare, describe_compares, find_failure, is_decidable};
+use crate::core::compare::{FailedCompare, describe_compares, find_failure, is_decidable, is_order_masked};
 use crate::core::key_space::KeyRange;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
@@ -113,6 +113,11 @@ impl Branch {
         let is_known = |compare: &Compare| call.versions.includes(KeyRange::new(&compare.key, &compare.range_end));
         if !call.versions.covers(at) || !txn.compares.iter().all(is_known) {
             self.too_old += 1;
+            return;
+        }
+        let is_masked =
+            |compare: &Compare| is_order_masked(compare, || call.versions.range(KeyRange::new(&compare.key, &compare.range_end), at));
+        if txn.compares.iter().any(is_masked) {
             return;
         }
         self.compares += txn.compares.len() as u64;

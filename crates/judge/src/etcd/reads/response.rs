@@ -12,6 +12,7 @@ use crate::core::galloping::partition_point_from_end;
 use crate::core::key_space::{KeyRange, Versions, version_at};
 use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::{KeyValue, Range, RangeResponse, RevisionFilter, Sort, SortOrder, SortTarget, TxnOp, TxnResponse};
+use ticketcd_history::secrets::is_masked;
 use ticketcd_history::{Blob, Revision};
 
 /// `initialStreamChunkLimit` of etcd.
@@ -261,8 +262,9 @@ fn sorted_mismatch(range: &Range, found: &RangeResponse, all: Vec<&KeyValue>, li
     if range.sort.order == SortOrder::None && filter == RevisionFilter::default() {
         expected.truncate(limit.saturating_add(1));
     }
-    // Hashes are not in the order of their values: then any order may be right.
-    let is_unordered = range.sort.target == SortTarget::Value && expected.iter().any(|kv| is_hashed(&kv.value));
+    // Hashes and masks are not in the order of their values: then any order may be right.
+    let is_unordered =
+        range.sort.target == SortTarget::Value && expected.iter().any(|kv| is_hashed(&kv.value) || is_masked(&kv.value.read()));
     expected.sort_by(|one, other| compare(range, one, other));
     let by_key: FxHashMap<&[u8], &KeyValue> = expected.iter().map(|kv| (kv.key.as_bytes(), *kv)).collect();
     let shown = if range.count_only { 0 } else { expected.len().min(limit) };

@@ -24,6 +24,8 @@ pub enum ListingError {
     TooLarge,
     #[error("it is a kind of workbook or archive that ticketcd cannot read; {SAVE_AGAIN}")]
     Workbook,
+    #[error("it is a damaged copy of a run's catalogue; use the original file, or get an intact copy of the run")]
+    DamagedCopy,
     #[error(transparent)]
     Xlsx(#[from] WorkbookProblem),
     #[error("sheet \"{}\": {error}", cell(sheet))]

@@ -1,4 +1,4 @@
-//! Reading a user's catalogue from a CSV file or an `.xlsx` workbook.
+//! Reading a user's catalogue from a CSV file or an `.xlsx` workbook, or from the copy that a run has saved.
 //!
 //! Whatever has only one sensible reading is accepted. Everything else is rejected with its row, because a wrong price or quantity would
 //! go unnoticed: all checks would pass on it.
@@ -11,6 +11,7 @@ mod events;
 mod mac_roman;
 mod numbers;
 mod preview;
+mod saved;
 mod sheet;
 mod synonyms;
 #[cfg(test)]
@@ -21,12 +22,15 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use sha2::{Digest, Sha256};
 use ticketcd_base::settings::catalogue::{ColumnNames, Listing};
+use ticketcd_history::blob::to_hex;
 
 pub use columns::Column;
 use encoding::Decoded;
 pub use error::{CellProblem, ListingError, RowProblem, WorkbookProblem};
 pub(crate) use numbers::amount;
+pub use saved::{SAVED_BYTES_MAX, to_saved};
 use sheet::Sheet;
 
 const FILE_BYTES_MAX: usize = 4 << 20;
@@ -55,7 +59,7 @@ pub fn read_with(path: &Path, names: &ColumnNames) -> Result<Listing, ListingErr
         return Err(ListingError::NotAFile);
     }
     let mut bytes = Vec::new();
-    File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    File::open(path)?.take(SAVED_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     parse_with(bytes, names)
 }
 
@@ -72,11 +76,14 @@ pub fn parse(bytes: Vec<u8>) -> Result<Listing, ListingError> {
 /// # Errors
 /// As for [`parse`].
 pub fn parse_with(bytes: Vec<u8>, names: &ColumnNames) -> Result<Listing, ListingError> {
+    if bytes.starts_with(saved::SIGNATURE) {
+        return saved::parse(&bytes);
+    }
     if bytes.len() > FILE_BYTES_MAX {
         return Err(ListingError::TooLarge);
     }
     let listing = if bytes.starts_with(workbook::SIGNATURE) { workbook::parse(&bytes, names)? } else { parse_csv(&bytes, names)? };
-    Ok(Listing { bytes, ..listing })
+    Ok(Listing { sha256: to_hex(&Sha256::digest(&bytes)), ..listing })
 }
 
 fn parse_csv(bytes: &[u8], names: &ColumnNames) -> Result<Listing, ListingError> {
@@ -100,5 +107,5 @@ fn listing_of(sheet: &Sheet) -> Result<Listing, ListingError> {
     let first_rows = preview::first_rows(&sheet.rows, &numbers, &dates);
     let events = events::collect(&sheet.rows, numbers, &dates)?;
     let remarks = [sheet.header.remark(), sheet.remark(), sheet.remark_on_sums()].into_iter().flatten();
-    Ok(Listing { events, first_rows, remarks: remarks.chain(dates::remarks(&sheet.rows, &dates)).collect(), bytes: Vec::new() })
+    Ok(Listing { events, first_rows, remarks: remarks.chain(dates::remarks(&sheet.rows, &dates)).collect(), sha256: String::new() })
 }

@@ -21,7 +21,7 @@ const CURRENCIES: &str = "eur € euro euros, usd $ us$ dollar dollars, gbp £, 
     pkr rs, bdt ৳, ngn ₦, zar r, kes ksh, pen s/, aed, sar, egp";
 
 /// Larger weights could add up to infinity.
-const NUMBER_MAX: f64 = 1e100;
+pub(super) const NUMBER_MAX: f64 = 1e100;
 
 /// The currencies that a sign in lower case may stand for, one bit for each.
 pub(super) fn currency(sign: &str) -> Option<u64> {

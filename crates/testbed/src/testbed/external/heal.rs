@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::units::Span;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_file;
+use ticketcd_history::secrets;
 
 use super::ExternalError;
 use super::hooks;
@@ -55,7 +56,7 @@ impl PendingHeals {
         // Each change is made as a whole before the file is written.
         let mut due = self.due.lock();
         due.retain(|heal| heal.member != member.name());
-        due.extend(heal);
+        due.extend(heal.map(|heal| Heal { command: secrets::hide(&heal.command), ..heal }));
         let Some(file) = &self.file else { return Ok(()) };
         write(file, &due).map_err(TestbedError::io(format!("write {}", file.display())))
     }
@@ -88,7 +89,8 @@ pub fn read(run_directory: &Path) -> Result<Vec<Heal>, ExternalError> {
 /// # Errors
 /// When the command fails; then it is still due.
 pub async fn apply(run_directory: &Path, heal: &Heal) -> Result<(), ExternalError> {
-    hooks::run(heal.kind, &heal.command, heal.timeout).await?;
+    let command = secrets::reveal(&heal.command).map_err(|error| ExternalError(error.to_string()))?;
+    hooks::run(heal.kind, &command, heal.timeout).await?;
     let mut due = read(run_directory).unwrap_or_default();
     due.retain(|other| other != heal);
     // A command that is listed although it has run does no harm: it starts what runs, or resumes what is not paused.

@@ -13,6 +13,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 
 use ticketcd_history::member::LOG_CUT;
 use ticketcd_history::member_log::{is_harmless, is_milestone};
+use ticketcd_history::secrets;
 
 /// Bytes of a log that are kept from its beginning, all starts of the member together.
 const HEAD_BYTES_MAX: usize = 64 << 20;
@@ -39,7 +40,7 @@ struct Room {
 pub(in crate::testbed) fn append(input: impl Read, log: File, awaited: &[String]) -> io::Result<()> {
     let written = log.metadata().map_or(0, |metadata| metadata.len() as usize);
     copy(
-        input,
+        secrets::masked_log(input),
         log,
         HEAD_BYTES_MAX.saturating_sub(written),
         Room { total: LOG_BYTES_MAX.saturating_sub(written.max(HEAD_BYTES_MAX)), suspect: SUSPECT_BYTES_MAX },

@@ -18,6 +18,7 @@ use ticketcd_history::event::{Event, Invalid};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::io_reason;
 use ticketcd_history::member::ProcessExit;
+use ticketcd_history::secrets;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
@@ -277,6 +278,8 @@ impl LocalMember {
         command.process_group(0);
         flags::withhold_variables(command.as_std_mut());
         command.envs(setting.cluster.variables());
+        // The supervisor writes the log.
+        command.envs(secrets::handed_over());
         command.spawn().map_err(|error| self.supervisor_failed(io_reason(&error)))
     }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
+use ticketcd_history::secrets;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
 use super::error::ScriptError;
@@ -49,15 +50,23 @@ impl ScriptLog {
         let process = self.processes.fetch_add(1, Ordering::Relaxed) + 1;
         let mut output = BufReader::new(output);
         let mut line = Vec::new();
-        while let Ok(1..) = (&mut output).take(PIECE_BYTES_MAX).read_until(b'\n', &mut line).await {
-            self.write(process, &line);
+        let mut masked = secrets::Stream::of_program();
+        loop {
             line.clear();
+            let is_over = !matches!((&mut output).take(PIECE_BYTES_MAX).read_until(b'\n', &mut line).await, Ok(1..));
+            let piece = masked.pass(&line);
+            if !piece.is_empty() {
+                self.write(process, &piece);
+            }
+            if is_over {
+                break;
+            }
         }
     }
 
     /// Adds a line of ticketcd's own.
     pub fn note(&self, line: &str) {
-        self.write("ticketcd", line.as_bytes());
+        self.write("ticketcd", secrets::mask(line).as_bytes());
     }
 
     fn write(&self, process: impl std::fmt::Display, line: &[u8]) {
