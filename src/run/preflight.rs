@@ -93,6 +93,9 @@ fn sentence(notice: &Notice) -> String {
         Notice::SameMember { first, other } => format!("{first} and {other} are the same member, which is used once"),
         Notice::Listed(endpoints) => format!("found in the cluster's list of members, and used too: {}", endpoints.iter().join(", ")),
         Notice::Replaced(endpoint) => format!("{endpoint} leads to several members, which are used directly instead"),
+        Notice::Advertised { named, advertised } => {
+            format!("{named} leads to the member that advertises {advertised}, which is used directly instead")
+        }
         Notice::Gateway(endpoint, Gateway::Balancer) => format!(
             "{endpoint} leads to several members, which cannot be reached one by one from here: every request goes through it, and the \
              members are not compared with each other"

@@ -48,7 +48,7 @@ impl<'run> Visit<'run> {
     /// Call this before the first write. The guard protects the cluster until the returned tasks are dropped.
     pub(super) async fn protect(&mut self, context: &RunContext<'_>) -> Result<JoinSet<()>, InvalidReason> {
         let Some(guard) = &self.setup.guard else { return Ok(JoinSet::new()) };
-        self.clients = Some(context.direct.clone());
+        self.clients = Some(context.direct.iter().cloned().map(Client::of_any_member).collect());
         if self.setup.prepared.removes_keys() {
             self.setup.site.announce_keys(&self.setup.keys).await.map_err(failed(RunStep::Start))?;
         }

@@ -12,12 +12,13 @@ use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::event::Event;
+use ticketcd_testbed::testbed::local;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::member::Kept;
-use crate::support::{Until, read_json, start_testbed, ticketcd};
+use crate::support::{Until, local_options, read_json, start_testbed, ticketcd};
 
 /// The tenth connection is reset, the twentieth, and so on.
 const RESET_EVERY: usize = 10;
@@ -105,7 +106,10 @@ async fn an_audit_whose_connection_is_reset_is_repeated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_through_a_proxy_that_resets_every_tenth_connection_passes() {
     let directory = tempfile::Builder::new().prefix("t").tempdir().unwrap();
-    let testbed = start_testbed(directory.path(), 3, Sink::discarding()).await.unwrap();
+    let mut options = local_options(directory.path(), 3);
+    // A run would bypass the proxy of a member that advertises an address of its own.
+    options.cluster.flags = vec!["--advertise-client-urls=http://etcd.invalid:2379".to_owned()];
+    let testbed = local::start(options, Sink::discarding()).await.unwrap();
     testbed.await_healthy(Duration::from_secs(60)).await.unwrap();
     let urls: Vec<String> = testbed.members().map(|member| testbed.advertised_url(member).unwrap()).collect();
     let mut others = Client::connect(&urls, None).await.unwrap();

@@ -28,6 +28,7 @@ use super::connection::{self, Remote};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
 use super::fit::{self, InvalidResponse};
+use super::known_members::{Expected, OtherMember};
 use super::quorum::QuorumGuard;
 use super::{lock_queue, services};
 
@@ -41,6 +42,20 @@ pub struct Client {
     channels: Arc<[Channel]>,
     /// Set on an existing cluster, where a defragmentation has to ask before it blocks the member.
     pub(super) quorum: Option<Arc<QuorumGuard>>,
+    /// Who has to respond, if that is known.
+    pub(super) expected: Option<Arc<Expected>>,
+}
+
+/// Why a response does not count.
+enum Rejection {
+    Malformed(Malformed),
+    OtherMember(OtherMember),
+}
+
+impl From<Malformed> for Rejection {
+    fn from(malformed: Malformed) -> Self {
+        Self::Malformed(malformed)
+    }
 }
 
 /// How many connections to one member a process opens at a time, unless they have to log in.
@@ -120,7 +135,18 @@ impl Client {
         for _ in 0..connections.max(1) {
             channels.push(Channel::open(&remote).await?);
         }
-        Ok(Self { remote, channels: channels.into(), quorum: None })
+        Ok(Self::of_channels(remote, channels))
+    }
+
+    fn of_channels(remote: Arc<Remote>, channels: Vec<Channel>) -> Self {
+        let expected = remote.security.known_members.at(&remote.endpoint).cloned().map(Arc::new);
+        Self { remote, channels: channels.into(), quorum: None, expected }
+    }
+
+    /// The same client, for work that any member can do: it takes the responses of whichever member its address leads to.
+    #[must_use]
+    pub fn of_any_member(self) -> Self {
+        Self { expected: None, ..self }
     }
 
     /// A client of the same member with this many connections (at least one). It sends nothing yet.
@@ -194,7 +220,8 @@ impl Client {
     /// When a certificate cannot be read, or the endpoint is malformed.
     pub async fn connect_lazily(endpoint: &Endpoint, security: &Security) -> Result<Self, ClientError> {
         let remote = Remote::new(endpoint, security);
-        Ok(Self { channels: [Channel::open_lazily(&remote).await?].into(), remote, quorum: None })
+        let channel = Channel::open_lazily(&remote).await?;
+        Ok(Self::of_channels(remote, vec![channel]))
     }
 
     fn password(&self) -> &str {
@@ -315,7 +342,7 @@ impl Client {
             }
             reply => reply?,
         };
-        self.checked(reply).map_err(|error| self.malformed(error))
+        self.checked(reply).map_err(|error| self.rejected(error))
     }
 
     /// Like [`Self::range`], but also verifies that the response matches the request. Returns the header's revision and the keys.
@@ -363,7 +390,7 @@ impl Client {
 
     async fn full_status(&self, timeout: Duration) -> Result<MemberStatus, ClientError> {
         let response = self.ask(timeout, |etcd| async { etcd.maintenance_client().status().await }).await?;
-        let header = self.header(response.header()).map_err(|error| self.malformed(error))?;
+        let header = self.header(response.header()).map_err(|error| self.rejected(error))?;
         let downgrade = response.downgrade_info().filter(|info| info.enabled());
         Ok(MemberStatus {
             member_id: header.member_id(),
@@ -419,14 +446,14 @@ impl Client {
     /// Also when the revision is compacted or not there yet.
     pub async fn hash_kv(&self, revision: Revision, timeout: Duration) -> Result<KeyspaceHash, ClientError> {
         let response = self.ask(timeout, |etcd| async { etcd.maintenance_client().hash_kv(revision).await }).await?;
-        let newest = self.header(response.header()).map_err(|error| self.malformed(error))?.revision();
+        let newest = self.header(response.header()).map_err(|error| self.rejected(error))?.revision();
         Ok(KeyspaceHash { hash: response.hash(), compact_revision: response.compact_version(), revision: newest })
     }
 
     /// The revision of the member's auth store.
     pub(super) async fn auth_revision(&self, timeout: Duration) -> Result<u64, ClientError> {
         let sent = async { self.channel().send(|channel| wire::auth_revision(&channel.transport)).await.result };
-        self.remote.ask(timeout, sent).await?.map_err(|error| self.malformed(error))
+        self.remote.ask(timeout, sent).await?.map_err(|error| self.rejected(error.into()))
     }
 
     /// The ids of the leases the member knows, in order.
@@ -524,24 +551,30 @@ impl Client {
         self.remote.cluster.load(Ordering::Relaxed)
     }
 
-    fn checked(&self, reply: Decoded<Reply>) -> Result<Response, Malformed> {
+    fn checked(&self, reply: Decoded<Reply>) -> Result<Response, Rejection> {
         let Reply { header, body } = reply?;
         self.response(header.as_ref(), body)
     }
 
-    fn response(&self, header: Option<&ResponseHeader>, body: ResponseBody) -> Result<Response, Malformed> {
+    fn response(&self, header: Option<&ResponseHeader>, body: ResponseBody) -> Result<Response, Rejection> {
         let header = self.header(header)?;
         Ok(Response { member_id: header.member_id(), revision: header.revision(), raft_term: header.raft_term(), body })
     }
 
-    /// Verifies a response's header. The first response sets the cluster id, and a later response from another cluster is rejected.
-    fn header<'response>(&self, header: Option<&'response ResponseHeader>) -> Result<&'response ResponseHeader, Malformed> {
+    /// Verifies a response's header. The first response sets the cluster id, and a later response from another cluster is rejected. So is
+    /// one from another member than the expected one.
+    fn header<'response>(&self, header: Option<&'response ResponseHeader>) -> Result<&'response ResponseHeader, Rejection> {
         let header = header.ok_or(Malformed::NO_HEADER)?;
         let id = header.cluster_id();
         // All workers share the id, so writing it for each response would move it between the cores' caches.
         let set_if_unknown = |known| if known == 0 { Some(id) } else { None };
         match self.remote.cluster.try_update(Ordering::Relaxed, Ordering::Relaxed, set_if_unknown) {
-            Err(known) if id != 0 && id != known => Err(Malformed::OTHER_CLUSTER),
+            Err(known) if id != 0 && id != known => Err(Malformed::OTHER_CLUSTER.into()),
+            _ if self.expected.as_ref().is_some_and(|expected| !expected.admits(header.member_id())) => {
+                // A connection stays with the standby even when the member is back.
+                self.channels.iter().for_each(|channel| channel.transport.reconnect());
+                Err(Rejection::OtherMember(OtherMember(header.member_id())))
+            }
             _ => Ok(header),
         }
     }
@@ -551,12 +584,22 @@ impl Client {
         ClientError::InvalidResponse { endpoint: self.endpoint().clone(), invalid }
     }
 
-    fn malformed(&self, error: Malformed) -> ClientError {
-        ClientError::Call { endpoint: self.endpoint().clone(), code: Malformed::CODE.to_owned(), message: error.to_string() }
+    fn rejected(&self, rejection: Rejection) -> ClientError {
+        let endpoint = self.endpoint().clone();
+        match rejection {
+            Rejection::Malformed(error) => ClientError::Call { endpoint, code: Malformed::CODE.to_owned(), message: error.to_string() },
+            Rejection::OtherMember(other) => ClientError::OtherMember { endpoint, other },
+        }
     }
 }
 
-/// A malformed response leaves open whether the request was applied.
-fn outcome_of(response: Result<Response, Malformed>) -> CallOutcome {
-    response.map_or_else(|error| CallOutcome::Unknown { code: Malformed::CODE.to_owned(), message: error.to_string() }, CallOutcome::Ok)
+/// A response that does not count leaves open whether the request was applied.
+fn outcome_of(response: Result<Response, Rejection>) -> CallOutcome {
+    match response {
+        Ok(response) => CallOutcome::Ok(response),
+        Err(Rejection::Malformed(error)) => CallOutcome::Unknown { code: Malformed::CODE.to_owned(), message: error.to_string() },
+        Err(Rejection::OtherMember(other)) => {
+            CallOutcome::Unknown { code: Code::Unavailable.name().to_owned(), message: other.to_string() }
+        }
+    }
 }

@@ -8,6 +8,7 @@ use super::connect_failure::ConnectFailure;
 use super::endpoint::Endpoint;
 use super::errors::{self, Cause};
 use super::fit::InvalidResponse;
+use super::known_members::OtherMember;
 use super::tls::CredentialError;
 
 /// A client could not be made, or a call that is not part of the record failed.
@@ -25,6 +26,8 @@ pub enum ClientError {
     Call { endpoint: Endpoint, code: String, message: String },
     #[error("the response of {endpoint} does not fit the request: {invalid}")]
     InvalidResponse { endpoint: Endpoint, invalid: InvalidResponse },
+    #[error("no response from the member at {endpoint}: {other}")]
+    OtherMember { endpoint: Endpoint, other: OtherMember },
     #[error("{endpoint} did not respond within {} ms", after.as_millis())]
     Timeout { endpoint: Endpoint, after: Duration },
 }

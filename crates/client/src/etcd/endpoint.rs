@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use super::known_members::KnownMembers;
+
 /// Where clients reach a member.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Endpoint {
@@ -120,7 +122,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// Credentials for a cluster we did not start. Files are PEM.
+/// Credentials for a cluster we did not start, and what its members are recognised by. Files are PEM.
 #[derive(Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Security {
     pub ca_certificate: Option<PathBuf>,
@@ -134,6 +136,8 @@ pub struct Security {
     pub user: Option<(String, String)>,
     /// A key that the user may read, whether it exists or not.
     pub readable: String,
+    /// A response from another member than the one that is known at its address counts as no response.
+    pub known_members: KnownMembers,
 }
 
 impl Security {

@@ -365,9 +365,11 @@ async fn defragment_alone_for<T>(
         return Err(DefragmentationSkipped::Unfinished(unfinished));
     }
     // An operator or an earlier run may be defragmenting a member too. Its status still responds then, but its reads don't.
-    let reads = ask_all(clients, |_, client| async move {
+    let reads = ask_all(clients, |asked, client| async move {
         let any = Range { key: client.probe_key(), serializable: true, ..Range::default() };
-        client.range(&any, STATUS_TIMEOUT).await.is_ok()
+        let Ok(response) = client.range(&any, STATUS_TIMEOUT).await else { return false };
+        // The load's clients follow an address that fails over, and so would the defragmentation.
+        client.quorum.as_ref().is_none_or(|quorum| quorum.is_from(asked, response.member_id))
     });
     if let Some((blocked, _)) = reads.await.into_iter().find(|(_, responds)| !responds) {
         return Err(DefragmentationSkipped::Blocked(blocked));

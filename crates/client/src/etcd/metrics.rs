@@ -83,7 +83,7 @@ async fn read_on(member: MemberIndex, source: Source, sink: Sink, mut extra_samp
     }
 }
 
-/// A member's current metrics; none when it does not respond in time.
+/// A member's current metrics; none when it does not respond in time, or when another member responds at its address.
 pub async fn read(endpoint: &Endpoint, security: &Security) -> Option<MemberMetrics> {
     read_within(TIMEOUT, endpoint, security).await
 }
@@ -91,6 +91,9 @@ pub async fn read(endpoint: &Endpoint, security: &Security) -> Option<MemberMetr
 /// Like [`read`], for a caller that can wait longer than for one sample.
 pub(super) async fn read_within(patience: Duration, endpoint: &Endpoint, security: &Security) -> Option<MemberMetrics> {
     let page = timeout(patience, page::get(endpoint, security, "/metrics", PAGE_BYTES_MAX)).await.ok()?.ok()?;
+    if member_id(&page).is_some_and(|id| !security.known_members.admits(endpoint, id)) {
+        return None;
+    }
     parse(&page)
 }
 
@@ -100,12 +103,16 @@ pub(super) async fn read_size(patience: Duration, endpoint: &Endpoint, security:
     parse_size(&page)
 }
 
+fn member_id(page: &str) -> Option<u64> {
+    let id = page.lines().find_map(|line| line.strip_prefix("etcd_server_id{server_id=\"")?.split('"').next())?;
+    u64::from_str_radix(id, 16).ok()
+}
+
 fn parse_size(page: &str) -> Option<Reading> {
     let metrics = parse(page)?;
-    let id = page.lines().find_map(|line| line.strip_prefix("etcd_server_id{server_id=\"")?.split('"').next())?;
     let (_, revision) = page.lines().filter_map(series).find(|(name, _)| *name == "etcd_debugging_mvcc_current_revision")?;
     Some(Reading {
-        member_id: u64::from_str_radix(id, 16).ok()?,
+        member_id: member_id(page)?,
         revision: revision as i64,
         database_bytes: metrics.database_bytes,
         in_use_bytes: metrics.database_in_use_bytes,

@@ -18,6 +18,7 @@ pub mod features;
 pub mod fit;
 pub mod generated;
 pub mod isolation;
+pub mod known_members;
 mod lock_queue;
 pub mod maintainer;
 pub mod metrics;

@@ -13,6 +13,8 @@ const PAGE_BYTES_MAX: u64 = 256 * 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RaftState {
+    /// 0 if the page does not show it.
+    member_id: u64,
     /// 0 without a leader.
     pub(super) leader_id: u64,
     pub(super) term: u64,
@@ -27,6 +29,9 @@ struct Variables {
 
 #[derive(Deserialize)]
 struct RaftVariable {
+    /// In hexadecimal.
+    #[serde(default)]
+    id: String,
     /// In hexadecimal.
     lead: String,
     term: u64,
@@ -48,14 +53,16 @@ fn parse_member_ids(page: &str) -> Option<Vec<u64>> {
 }
 
 impl RaftState {
-    /// `None` if the member does not serve the page at its client address.
+    /// `None` if the member does not serve the page at its client address, or if another member responds there.
     pub(super) async fn read(endpoint: &Endpoint, security: &Security) -> Option<Self> {
-        Self::parse(&page::get(endpoint, security, "/debug/vars", PAGE_BYTES_MAX).await.ok()?)
+        let state = Self::parse(&page::get(endpoint, security, "/debug/vars", PAGE_BYTES_MAX).await.ok()?)?;
+        security.known_members.admits(endpoint, state.member_id).then_some(state)
     }
 
     fn parse(page: &str) -> Option<Self> {
         let Variables { raft } = serde_json::from_str(page).ok()?;
-        Some(Self { leader_id: u64::from_str_radix(&raft.lead, 16).ok()?, term: raft.term, applied_index: raft.applied })
+        let member_id = u64::from_str_radix(&raft.id, 16).unwrap_or(0);
+        Some(Self { member_id, leader_id: u64::from_str_radix(&raft.lead, 16).ok()?, term: raft.term, applied_index: raft.applied })
     }
 }
 
@@ -67,7 +74,8 @@ mod tests {
     fn the_page_of_variables_has_the_state_of_raft() {
         let page = r#"{"cmdline": ["etcd"], "raft.status": {"id":"b5179d13d0285315","term":2,"vote":"b5179d13d0285315","commit":4,
             "lead":"b5179d13d0285315","raftState":"StateLeader","applied":4,"progress":{},"leadtransferee":"0"}}"#;
-        assert_eq!(RaftState::parse(page), Some(RaftState { leader_id: 0xb517_9d13_d028_5315, term: 2, applied_index: 4 }));
+        let id = 0xb517_9d13_d028_5315;
+        assert_eq!(RaftState::parse(page), Some(RaftState { member_id: id, leader_id: id, term: 2, applied_index: 4 }));
     }
 
     #[test]

@@ -16,6 +16,7 @@ use super::client::Client;
 use super::client_error::ClientError;
 use super::connection::Remote;
 use super::errors::states_unsupported;
+use super::known_members::{Expected, OtherMember};
 use crate::record::Sink;
 
 /// The id that a watch is requested with, to see what becomes of it.
@@ -31,7 +32,10 @@ pub struct WatchRange {
     pub start_revision: Revision,
 }
 
-pub struct Watch(WatchStream);
+pub struct Watch {
+    stream: WatchStream,
+    expected: Option<Arc<Expected>>,
+}
 
 impl Watch {
     /// Asks the client's member for a watch. A message is never cut in pieces, so that a revision arrives whole.
@@ -46,20 +50,26 @@ impl Watch {
     pub(super) async fn open_with(client: &Client, range: &WatchRange, previous: bool) -> Result<Self, ClientError> {
         let WatchRange { key, range_end, start_revision } = range.clone();
         let options = WatchOptions { previous, ..WatchOptions::default() };
-        open_stream(client, NewWatch { id: 0, key, range_end, start_revision, options }).await.map(Self)
+        let stream = open_stream(client, NewWatch { id: 0, key, range_end, start_revision, options }).await?;
+        Ok(Self { stream, expected: client.expected.clone() })
     }
 
     /// Asks for a bookmark, which comes as a message. A member that has not caught up may not respond.
     pub fn request_progress(&mut self) {
-        self.0.requests.send(&WatchRequest::Progress);
+        self.stream.requests.send(&WatchRequest::Progress);
     }
 
     /// The next message: the revision in its header, and its content. Cancel safe.
     ///
     /// # Errors
-    /// When the stream is broken or has ended.
+    /// When the stream is broken or has ended, or comes from another member than the client's.
     pub async fn message(&mut self) -> Result<(Revision, WatchBody), WatchEnd> {
-        contents(response_or_end(self.0.responses.receive().await)?)
+        let response = response_or_end(self.stream.responses.receive().await)?;
+        let sender = response.header.as_ref().map_or(0, |header| header.member_id());
+        if self.expected.as_ref().is_some_and(|expected| !expected.admits(sender)) {
+            return Err(failed(OtherMember(sender)));
+        }
+        contents(response)
     }
 }
 

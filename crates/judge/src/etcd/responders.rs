@@ -13,13 +13,15 @@ use ticketcd_history::{MemberIndex, Nanos};
 pub(super) struct Responders {
     /// Set where several members respond at one address.
     pub(super) gateway: Option<Gateway>,
+    /// The address of a member of an existing cluster may fail over to another member.
+    is_shared: bool,
     /// When each member's process was last started or ended.
     replaced: FxHashMap<MemberIndex, Nanos>,
 }
 
 impl Responders {
     pub(super) fn new(info: &RunInfo) -> Self {
-        Self { gateway: info.testbed.gateway, ..Self::default() }
+        Self { gateway: info.testbed.gateway, is_shared: info.is_shared(), ..Self::default() }
     }
 
     /// A member's process was started or ended.
@@ -32,6 +34,7 @@ impl Responders {
     /// the process before, or from the cache of a proxy.
     pub(super) fn identify(&self, invoke: &Invoke, response: &Response) -> Option<(u64, Nanos)> {
         let member = match self.gateway {
+            None if self.is_shared && response.member_id != 0 => response.member_id,
             None => invoke.member.0.into(),
             Some(Gateway::Balancer) => response.member_id,
             Some(Gateway::Proxy) => return None,

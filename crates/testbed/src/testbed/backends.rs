@@ -1,5 +1,6 @@
 //! The table of backends: the only place that knows all of them.
 
+use super::external::Addresses;
 use super::kubernetes::RunPods;
 use super::{Backend, Capabilities, Cluster, Prepared, TestbedError, docker, external, kubernetes, local};
 use crate::release::EtcdBinary;
@@ -33,7 +34,7 @@ impl Backend {
         match self {
             Self::Local => Entry { coordinator: ThisMachine, prepare: |cluster, provided| local::prepare(cluster, &provided.later) },
             Self::Docker => Entry { coordinator: ThisMachine, prepare: |cluster, _| docker::prepare(cluster) },
-            Self::External => Entry { coordinator: ThisMachine, prepare: |cluster, _| external::prepare(cluster) },
+            Self::External => Entry { coordinator: ThisMachine, prepare: |cluster, _| external::prepare(cluster, Addresses::Named) },
             Self::Kubernetes => {
                 Entry { coordinator: Pod, prepare: |cluster, provided| kubernetes::prepare(cluster, provided.pods.as_ref()) }
             }

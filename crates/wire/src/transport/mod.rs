@@ -128,6 +128,11 @@ impl Transport {
         self.connection().await.map(drop)
     }
 
+    /// Makes the next call open a new connection. Calls in flight finish on the old one.
+    pub fn reconnect(&self) {
+        *self.attempt.lock() = None;
+    }
+
     pub fn has_token(&self) -> bool {
         self.token.lock().is_some()
     }

@@ -75,6 +75,12 @@ impl QuorumGuard {
         Arc::new(Self { used, turn: tokio::sync::Mutex::default(), reserved: Mutex::default() })
     }
 
+    /// Whether a response with this id, received at the address of `member`, comes from that member.
+    pub(super) fn is_from(&self, member: MemberIndex, id: u64) -> bool {
+        let expected = self.used.get(member.index()).and_then(|used| used.client.expected.as_ref());
+        expected.is_none_or(|expected| expected.admits(id))
+    }
+
     /// The state of every voter now.
     ///
     /// # Errors
@@ -118,7 +124,8 @@ impl QuorumGuard {
             voters.push(Voter { name, member, state: VoterState::Down });
             if let Some((_, used)) = used {
                 let client = used.client.clone();
-                probes.spawn(async move { serves_reads(&client).await.then_some(position) });
+                let id = used.id;
+                probes.spawn(async move { serves_reads(&client, id).await.then_some(position) });
             } else if let Some(any) = self.used.first() {
                 let client = any.client.clone();
                 let endpoints = voter.own_endpoints(&listed, client.endpoint().parts().is_some_and(|parts| parts.with_tls));
@@ -141,7 +148,8 @@ impl QuorumGuard {
         let mut lists = JoinSet::new();
         for used in &self.used {
             let client = used.client.clone();
-            lists.spawn(async move { (serves_reads(&client).await, members_known_to(&client).await) });
+            let id = used.id;
+            lists.spawn(async move { (serves_reads(&client, id).await, members_known_to(&client).await) });
         }
         let mut possibly_old = None;
         while let Some(responded) = lists.join_next().await {
@@ -186,9 +194,13 @@ async fn read(client: &Client) -> Result<Response, ClientError> {
     client.range(&Range { key, count_only: true, ..Range::default() }, TIMEOUT).await
 }
 
-async fn serves_reads(client: &Client) -> bool {
-    // etcd checks the permission only after the quorum has confirmed the read.
-    read(client).await.err().is_none_or(|error| error.cause() == Some(Cause::NotPermitted))
+/// `id` is the member that has to respond, unless the address leads to several.
+async fn serves_reads(client: &Client, id: Option<u64>) -> bool {
+    match read(client).await {
+        Ok(response) => id.is_none_or(|id| id == response.member_id),
+        // etcd checks the permission only after the quorum has confirmed the read.
+        Err(error) => error.cause() == Some(Cause::NotPermitted),
+    }
 }
 
 /// The same for a voter that the run does not use. `other` is the client of any member, and lends its credentials.

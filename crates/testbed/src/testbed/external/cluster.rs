@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::sync::Arc;
 
+use ticketcd_client::etcd::known_members::KnownMembers;
 use ticketcd_client::etcd::quorum::{QuorumGuard, UsedMember};
 use ticketcd_client::etcd::{Client, ClientError, Security, variables};
 use ticketcd_history::io_reason;
@@ -15,7 +16,7 @@ use ticketcd_history::store::CompatibleStore;
 use ticketcd_model::Keyspace;
 use tokio::runtime::Handle;
 
-use super::discovery::{Notice, TIMEOUT, discover};
+use super::discovery::{Addresses, Notice, TIMEOUT, discover};
 use super::leftovers::{self, Leftover, OpenRun, Registration};
 use super::preflight::{self, FoundMember};
 use super::{DEFAULT_PREFIX, External, ExternalError, capabilities, store};
@@ -30,14 +31,16 @@ pub(super) struct ExternalCluster {
     notices: Vec<Notice>,
     left_out: Vec<LeftOutMember>,
     compatible: Option<CompatibleStore>,
+    /// Without `known_members`, for what any member may do.
     pub(super) security: Security,
+    known_members: KnownMembers,
 }
 
 /// Looks at the cluster that the settings name. It blocks, on a thread where that is allowed.
-pub(in crate::testbed) fn prepare(cluster: &Cluster) -> Result<Prepared, TestbedError> {
+pub(in crate::testbed) fn prepare(cluster: &Cluster, addresses: Addresses) -> Result<Prepared, TestbedError> {
     // The settings were checked: they are there.
     let settings = cluster.external.clone().unwrap_or_default();
-    let found = Handle::current().block_on(ExternalCluster::find(&settings))?;
+    let found = Handle::current().block_on(ExternalCluster::find(&settings, addresses))?;
     let versions: Vec<Version> = found.members.iter().filter_map(|member| member.version.parse().ok()).collect();
     // Members may differ in their versions during an upgrade: the oldest one counts, because it has the most bugs.
     let oldest = versions.iter().min();
@@ -55,10 +58,10 @@ pub(in crate::testbed) fn prepare(cluster: &Cluster) -> Result<Prepared, Testbed
 }
 
 impl ExternalCluster {
-    async fn find(settings: &External) -> Result<Self, ExternalError> {
+    async fn find(settings: &External, addresses: Addresses) -> Result<Self, ExternalError> {
         let security = security(settings)?;
         let endpoints = settings.endpoints().map_err(|error| ExternalError(error.to_string()))?;
-        let discovered = discover(&endpoints, &security, &security.readable).await.inspect_err(|_| {
+        let discovered = discover(&endpoints, addresses, &security, &security.readable).await.inspect_err(|_| {
             // A member that does not respond may have been broken by an earlier run.
             leftovers::broken_at(&endpoints).iter().for_each(|leftover| tracing::warn!("{leftover}"));
         })?;
@@ -68,7 +71,20 @@ impl ExternalCluster {
         }
         let id = discovered.used.first().map_or(0, |used| used.client.cluster_id());
         let compatible = store::identify(&discovered.used, &security.readable).await;
-        Ok(Self { id, members, notices: discovered.notices, left_out: discovered.left_out, compatible, security })
+        Ok(Self {
+            id,
+            members,
+            notices: discovered.notices,
+            left_out: discovered.left_out,
+            compatible,
+            security,
+            known_members: discovered.known_members,
+        })
+    }
+
+    /// For clients whose responses are evidence about one member.
+    pub(super) fn identifying_security(&self) -> Security {
+        Security { known_members: self.known_members.clone(), ..self.security.clone() }
     }
 
     fn endpoints(&self) -> Vec<String> {
@@ -82,7 +98,7 @@ impl ExternalCluster {
         }
         let mut used = Vec::new();
         for member in &self.members {
-            let client = Client::connect_lazily(&member.endpoint, &self.security).await?;
+            let client = Client::connect_lazily(&member.endpoint, &self.identifying_security()).await?;
             used.push(UsedMember { client, id: member.gateway.is_none().then_some(member.id) });
         }
         Ok(Some(QuorumGuard::new(used)))
@@ -222,6 +238,7 @@ fn security(settings: &External) -> Result<Security, ExternalError> {
         server_name: settings.server_name.clone(),
         user: settings.user.clone().zip(password),
         readable: settings.prefix.clone().unwrap_or_else(|| DEFAULT_PREFIX.to_owned()),
+        known_members: KnownMembers::default(),
     })
 }
 

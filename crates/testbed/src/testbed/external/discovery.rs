@@ -4,14 +4,19 @@
 //! client for each member where it can: it asks the cluster for its members, and uses those that respond at an address that they
 //! advertise, by the same certificates. Where they do not, it uses the address as it is, and the judge knows that several members
 //! respond there.
+//!
+//! An address at which only one member responds may still fail over to another. So the member's own address is preferred, and the ids
+//! that are found here are compared with those of later responses.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use itertools::Itertools;
 use ticketcd_base::printable;
 use ticketcd_base::settings::limits;
 use ticketcd_client::etcd::errors::Cause;
+use ticketcd_client::etcd::known_members::{Expected, KnownMembers};
 use ticketcd_client::etcd::quorum::members_known_to;
 use ticketcd_client::etcd::{Client, ClientError, Endpoint, ListedMember, Security, uses_requested_watch_id};
 use ticketcd_history::event::MemberStatus;
@@ -34,6 +39,15 @@ const CONNECTIONS: usize = 8;
 /// The name of the gRPC code for what a user may not do.
 pub(super) const PERMISSION_DENIED: &str = "PermissionDenied";
 
+/// Where the endpoints of a run come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::testbed) enum Addresses {
+    /// The user has named them, and they may lead anywhere.
+    Named,
+    /// Each belongs to the pod of one member.
+    OfPods,
+}
+
 /// Where a run reaches a cluster, and what else was found out about it.
 #[derive(Default)]
 pub(super) struct Found {
@@ -43,6 +57,7 @@ pub(super) struct Found {
     pub(super) notices: Vec<Notice>,
     /// The members that are not used directly.
     pub(super) left_out: Vec<LeftOutMember>,
+    pub(super) known_members: KnownMembers,
 }
 
 /// An address that a run uses.
@@ -75,6 +90,8 @@ pub enum Notice {
     Listed(Vec<Endpoint>),
     /// An endpoint leads to members that are used directly instead.
     Replaced(Endpoint),
+    /// An endpoint leads to a member that is used at the address that it advertises instead.
+    Advertised { named: Endpoint, advertised: Endpoint },
     /// An endpoint leads to members that cannot be reached directly.
     Gateway(Endpoint, Gateway),
     /// A member does not respond at any address that it advertises, and is left out.
@@ -87,7 +104,7 @@ pub enum Notice {
 ///
 /// # Errors
 /// When the cluster is not fit for a run: the first reason.
-pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &str) -> Result<Found, ExternalError> {
+pub(super) async fn discover(endpoints: &[Endpoint], addresses: Addresses, security: &Security, key: &str) -> Result<Found, ExternalError> {
     let mut named: Vec<Used> = Vec::new();
     for endpoint in endpoints {
         let asked = ask(endpoint, security).await?;
@@ -117,6 +134,13 @@ pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &
         }
     }
     let shared: Vec<&Endpoint> = gateways.iter().map(|(gateway, _)| gateway.client.endpoint()).collect();
+    let is_own = |used: &Used| addresses == Addresses::OfPods || is_at_own_address(used, &listed);
+    // The only member of a cluster has no standby.
+    let is_indirect =
+        |member: &&ListedMember| listed.len() > 1 && found.used.iter().any(|used| used.status.member_id == member.id && !is_own(used));
+    let indirect: Vec<&ListedMember> = listed.iter().filter(is_indirect).collect();
+    let (preferred, _) = reach(indirect.into_iter(), &listed, &shared, &first, security).await;
+    found.prefer(preferred);
     let (learners, voters): (Vec<_>, Vec<_>) = listed.iter().partition(|member| member.is_learner);
     found.notices.extend(learners.into_iter().map(|learner| Notice::Learner { name: learner.name.clone() }));
     let others = voters.into_iter().filter(|member| found.used.iter().all(|used| used.status.member_id != member.id));
@@ -136,8 +160,47 @@ pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &
         }
     }
     let surplus = found.used.split_off(found.used.len().min(usize::from(*limits::MEMBERS.end())));
+    found.known_members = known_members(&found.used, &listed, is_own);
     found.left_out = left_out(listed, &found.used, &surplus).await;
     Ok(found)
+}
+
+impl Found {
+    /// Uses these members at their new addresses. Each keeps its position, by which faults and hooks refer to it.
+    fn prefer(&mut self, preferred: Vec<Used>) {
+        for member in preferred {
+            let Some(used) = self.used.iter_mut().find(|used| used.is_same_member(&member)) else { continue };
+            self.notices.push(Notice::Advertised { named: used.client.endpoint().clone(), advertised: member.client.endpoint().clone() });
+            *used = member;
+        }
+    }
+}
+
+/// Whether a member is used at an address that only it advertises, or at another of its listeners on this machine.
+fn is_at_own_address(used: &Used, listed: &[ListedMember]) -> bool {
+    let Some(member) = listed.iter().find(|member| member.id == used.status.member_id) else { return false };
+    let Some(named) = used.client.endpoint().parts() else { return true };
+    let is_here = is_on_this_machine(used.client.endpoint());
+    let is_named = |own: &Endpoint| own.parts().is_some_and(|own| own.port == named.port && (is_here || own.host == named.host));
+    member.own_endpoints(listed, false).iter().any(is_named)
+}
+
+/// Whether an endpoint is a Unix socket or a loopback address.
+pub(super) fn is_on_this_machine(endpoint: &Endpoint) -> bool {
+    endpoint.parts().is_none_or(|parts| parts.host == "localhost" || parts.host.parse().is_ok_and(|address: IpAddr| address.is_loopback()))
+}
+
+/// Who has to respond at each address that stands for one member.
+fn known_members(used: &[Used], listed: &[ListedMember], is_own: impl Fn(&Used) -> bool) -> KnownMembers {
+    let ids: BTreeSet<u64> = listed.iter().map(|member| member.id).chain(used.iter().map(|used| used.status.member_id)).collect();
+    let mut known = Vec::new();
+    for member in used.iter().filter(|used| used.gateway.is_none() && !used.status.lacks_raft()) {
+        let id = member.status.member_id;
+        let others = ids.iter().copied().filter(|other| *other != id);
+        let expected = if is_own(member) { Expected::NoneOf(others.collect()) } else { Expected::Only(id) };
+        known.push((member.client.endpoint().clone(), expected));
+    }
+    KnownMembers(known)
 }
 
 /// Every member of the cluster that is not `used` directly. Those in `surplus` respond, but are too many.

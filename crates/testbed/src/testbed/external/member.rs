@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
-use ticketcd_client::etcd::Client;
+use ticketcd_client::etcd::{Client, ClientError};
 use ticketcd_history::member::ProcessExit;
 
 use super::ExternalError;
@@ -56,6 +56,10 @@ impl ExternalMember {
     /// Runs a command that breaks the member. A command can fail after it has done its work, as when an ssh connection drops. No fault
     /// would then heal the member, and the next fault could take the majority, so it is healed here.
     async fn disrupt(&self, kind: HookKind) -> Result<(), TestbedError> {
+        // A command that goes by the address would break the other member, which the quorum guard has not allowed.
+        if let Err(error @ ClientError::OtherMember { .. }) = self.client.status(RESPONSE_TIMEOUT).await {
+            return Err(ExternalError(format!("{}: the {} command was not run: {error}", self.found.index.name(), kind.name())).into());
+        }
         let Err(failure) = self.run(kind).await else { return Ok(()) };
         tokio::time::sleep(RESPONSE_TIMEOUT).await;
         if !self.responds().await

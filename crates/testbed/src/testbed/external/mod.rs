@@ -11,7 +11,6 @@ mod member;
 mod preflight;
 mod store;
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -21,6 +20,7 @@ pub use super::error::ExternalError;
 pub use super::settings::external::{External, Maintenance};
 pub use cluster::password;
 pub(super) use cluster::prepare;
+pub(super) use discovery::Addresses;
 pub use discovery::Notice;
 pub use preflight::FoundMember;
 
@@ -51,12 +51,8 @@ impl ExternalError {
 
 /// What may be done on an external cluster with these settings.
 fn capabilities(settings: &External, found: &[FoundMember]) -> Capabilities {
-    let is_here = |member: &FoundMember| match member.endpoint.parts() {
-        Some(parts) => parts.host == "localhost" || parts.host.parse().is_ok_and(|address: IpAddr| address.is_loopback()),
-        None => true,
-    };
     Capabilities {
-        members_on_this_host: found.iter().all(is_here),
+        members_on_this_host: found.iter().all(|member| discovery::is_on_this_machine(&member.endpoint)),
         // A proxy hides more than a load balancer does.
         gateway: found.iter().filter_map(|member| member.gateway).max_by_key(|gateway| *gateway == Gateway::Proxy),
         ..settings.capabilities()
@@ -72,9 +68,10 @@ impl Source for ExternalCluster {
         let hooks = prepared.cluster.external.as_ref().map(|external| external.hooks.clone()).unwrap_or_default();
         let (mut members, mut proxies) = (Vec::new(), Vec::new());
         for found in &self.members {
-            let harness = Access { endpoint: found.endpoint.clone(), security: self.security.clone() };
+            let harness = Access { endpoint: found.endpoint.clone(), security: self.identifying_security() };
             let client = harness.connect(1).await?;
-            let mut load = harness.clone();
+            // Like any application, the load is served by whichever member its address leads to.
+            let mut load = Access { endpoint: found.endpoint.clone(), security: self.security.clone() };
             if options.shape_clients {
                 let proxy = start_proxy(Side::Clients, found.index, options.listen, found.endpoint.clone(), &links).await?;
                 load.endpoint = Endpoint::Url(proxy.url());
