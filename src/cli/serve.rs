@@ -1,12 +1,13 @@
-//! `ticketcd serve`: browse the pages of all runs of a directory, on this machine only.
+//! `ticketcd serve`: browse the pages of all runs of a directory. They are as private as the directory.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Path as UrlPath, State};
+use axum::extract::{Path as UrlPath, Request, State};
 use axum::http::{StatusCode, header};
+use axum::middleware::{Next, from_fn};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use clap::ValueHint;
@@ -17,6 +18,7 @@ use ticketcd_report::index::index;
 
 use super::run_flags::listen_address;
 use super::{Exit, Failure, cannot};
+use crate::live::{LimitedListener, Peer, check_owner};
 use crate::tasks::{blocking, boxed};
 
 #[derive(clap::Args)]
@@ -27,6 +29,9 @@ pub(super) struct Args {
     /// PORT, localhost:PORT or a loopback IP:PORT. Port 0 picks a free port
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8098", value_parser = listen_address)]
     listen: SocketAddr,
+    /// Serve every user of this machine, under any host name, as a reverse proxy needs. By default, only you can read the reports
+    #[arg(long)]
+    public: bool,
 }
 
 /// Largest file that is served, bytes.
@@ -54,14 +59,25 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let unavailable = &cannot(Failure::NotCarriedOut, format!("listen on {}", args.listen));
     let listener = tokio::net::TcpListener::bind(args.listen).await.map_err(unavailable)?;
     let address = listener.local_addr().map_err(unavailable)?;
-    let routes = Router::new().route("/", get(runs)).route("/{*path}", get(file)).with_state(Arc::new(args.directory));
+    let mut routes = Router::new().route("/", get(runs)).route("/{*path}", get(file)).with_state(Arc::new(args.directory));
+    if !args.public {
+        routes = routes.layer(from_fn(only_for_owner));
+    }
+    let routes = routes.into_make_service_with_connect_info::<Peer>();
     note(format_args!("http://{address}/ (press Ctrl-C to stop)"));
-    let served = axum::serve(listener, routes).with_graceful_shutdown(boxed(async {
+    let served = axum::serve(LimitedListener::new(listener), routes).with_graceful_shutdown(boxed(async {
         // Without a handler for Ctrl-C the process ends at once, which is as well.
         let _ = tokio::signal::ctrl_c().await;
     }));
     served.await.map_err(cannot(Failure::NotCarriedOut, "serve"))?;
     Ok(Exit::PASS)
+}
+
+async fn only_for_owner(request: Request, next: Next) -> Response {
+    if let Err(reason) = check_owner(&request) {
+        return (StatusCode::FORBIDDEN, format!("{reason}: to share it, pass --public\n")).into_response();
+    }
+    next.run(request).await
 }
 
 async fn runs(State(directory): State<Arc<PathBuf>>) -> Response {

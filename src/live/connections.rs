@@ -1,4 +1,5 @@
-//! Limits the connections to the page. They share the process's file descriptors with the run, which would be invalid without any.
+//! Limits the connections to a page, and finds out whose they are. They share the process's file descriptors with the run, which would be
+//! invalid without any.
 
 use std::collections::HashMap;
 use std::io;
@@ -10,10 +11,14 @@ use std::time::Duration;
 
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
+use nix::unistd::geteuid;
 use parking_lot::Mutex;
+use ticketcd_base::platform::{self, DialingUser};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep, sleep};
+
+use crate::tasks::blocking;
 
 /// A phone needs two connections, and a whole class may share one address.
 const PER_ADDRESS_MAX: usize = 1_000;
@@ -26,13 +31,13 @@ const IDLE_MAX: Duration = Duration::from_secs(45);
 type Counts = Arc<Mutex<HashMap<IpAddr, usize>>>;
 
 /// Closes a connection at once if it is beyond the limits.
-pub(super) struct LimitedListener {
+pub(crate) struct LimitedListener {
     listener: TcpListener,
     open: Counts,
 }
 
 impl LimitedListener {
-    pub(super) fn new(listener: TcpListener) -> Self {
+    pub(crate) fn new(listener: TcpListener) -> Self {
         Self { listener, open: Counts::default() }
     }
 }
@@ -44,12 +49,22 @@ impl Listener for LimitedListener {
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         loop {
             let (stream, peer) = Listener::accept(&mut self.listener).await;
-            let (address, mut open) = (peer.ip().to_canonical(), self.open.lock());
+            let is_stranger = is_from_stranger(&stream, peer).await;
+            let address = peer.ip().to_canonical();
+            let mut open = self.open.lock();
             let is_own = address.is_loopback() || stream.local_addr().is_ok_and(|local| local.ip() == peer.ip());
             let has_room = is_own || open.values().sum::<usize>() < REMOTE_MAX;
             if has_room && open.get(&address).is_none_or(|count| *count < PER_ADDRESS_MAX) {
                 *open.entry(address).or_default() += 1;
-                return (Connection { stream, address, open: Arc::clone(&self.open), idle: Box::pin(sleep(IDLE_MAX)) }, peer);
+                return (
+                    Connection {
+                        stream,
+                        peer: Peer { address, is_stranger },
+                        open: Arc::clone(&self.open),
+                        idle: Box::pin(sleep(IDLE_MAX)),
+                    },
+                    peer,
+                );
             }
         }
     }
@@ -59,20 +74,36 @@ impl Listener for LimitedListener {
     }
 }
 
-/// The address that a request came from.
+/// Whether a connection comes from another user of this machine, or from one who has closed it to hide that. Root can read the run
+/// directory anyway, and owns the relays that forward a port from outside a virtual machine or a container.
+async fn is_from_stranger(stream: &TcpStream, dialer: SocketAddr) -> bool {
+    let Ok(own) = stream.local_addr() else { return true };
+    match blocking(move || platform::current().dialing_user(dialer, own)).await {
+        Ok(DialingUser::Id(user)) => user != 0 && user != geteuid().as_raw(),
+        // A connection that was reset leaves no socket to find, but its request can still be read.
+        Ok(DialingUser::Unknown) => stream.peer_addr().is_err(),
+        Ok(DialingUser::Gone) | Err(_) => true,
+    }
+}
+
+/// Where a request came from.
 #[derive(Clone, Copy)]
-pub(super) struct Peer(pub(super) IpAddr);
+pub(crate) struct Peer {
+    pub(super) address: IpAddr,
+    /// Whether it is another user of this machine.
+    pub(super) is_stranger: bool,
+}
 
 impl Connected<IncomingStream<'_, LimitedListener>> for Peer {
     fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> Self {
-        Self(stream.io().address)
+        stream.io().peer
     }
 }
 
 /// A connection that counts until it is dropped.
-pub(super) struct Connection {
+pub(crate) struct Connection {
     stream: TcpStream,
-    address: IpAddr,
+    peer: Peer,
     open: Counts,
     /// Ends when no response has been sent for too long. A phone that has left the room never closes its connections.
     idle: Pin<Box<Sleep>>,
@@ -81,8 +112,8 @@ pub(super) struct Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         let mut open = self.open.lock();
-        if let Some(others) = open.remove(&self.address).map(|count| count - 1).filter(|others| *others > 0) {
-            open.insert(self.address, others);
+        if let Some(others) = open.remove(&self.peer.address).map(|count| count - 1).filter(|others| *others > 0) {
+            open.insert(self.peer.address, others);
         }
     }
 }

@@ -1,11 +1,10 @@
-//! The server of the page: for this machine alone, unless a token is set.
+//! The server of the page: for its owner alone, unless a token is set.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Request, State};
-use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
@@ -17,6 +16,7 @@ use tokio::task::JoinHandle;
 
 use super::connections::{LimitedListener, Peer};
 use super::lesson::Slides;
+use super::owner::check_owner;
 use super::page::{InterventionError, Page};
 use super::students::Entrance;
 use crate::tasks::{blocking, boxed, spawn};
@@ -44,7 +44,7 @@ const LESSON_SCRIPT: &str = concat!(
 #[derive(Clone, Debug)]
 pub struct Address {
     pub listen: SocketAddr,
-    /// What a browser has to know. Without one the page is for this machine alone.
+    /// What a browser has to know. Without one the page is for the user who started ticketcd alone.
     pub token: Option<String>,
 }
 
@@ -100,33 +100,19 @@ pub(super) async fn asset(kind: &'static str, content: &'static str) -> impl Int
     ([(header::CONTENT_TYPE, kind), (header::CONTENT_SECURITY_POLICY, POLICY)], content)
 }
 
-/// Lets those in who know the token. Without one the page is asked for by an address of this machine: another name that leads here is that
-/// of a foreign page.
+/// Lets those in who know the token, or only the owner if there is none.
 async fn guard(State(address): State<Address>, request: Request, next: Next) -> Response {
-    let (is_welcome, reason) = match &address.token {
-        Some(token) => {
-            let is_known = query(request.uri(), "token") == Some(token) || bearer(request.headers()) == Some(token);
-            (is_known, "the token in this page's address is missing or wrong\n")
+    if let Some(token) = &address.token {
+        if query(request.uri(), "token") != Some(token) && bearer(request.headers()) != Some(token) {
+            return (StatusCode::FORBIDDEN, "the token in this page's address is missing or wrong\n").into_response();
         }
-        None => {
-            let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-            (host.is_some_and(is_here), "this page is only served to this machine: open it at localhost, or set TICKETCD_LIVE_TOKEN\n")
-        }
-    };
-    if !is_welcome {
-        return (StatusCode::FORBIDDEN, reason).into_response();
+    } else if let Err(reason) = check_owner(&request) {
+        return (StatusCode::FORBIDDEN, format!("{reason}: to share it, set TICKETCD_LIVE_TOKEN\n")).into_response();
     }
     if request.method() == Method::POST && !request.headers().contains_key(OWN_PAGE) {
         return StatusCode::FORBIDDEN.into_response();
     }
     next.run(request).await
-}
-
-/// Whether a `Host` header names the browser's own machine and nothing else. Its port is any: one may be forwarded to ours.
-fn is_here(header: &str) -> bool {
-    let Some(authority) = header.parse::<Authority>().ok().filter(|_| !header.contains('@')) else { return false };
-    let host = authority.host();
-    host.eq_ignore_ascii_case("localhost") || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 fn bearer(headers: &HeaderMap) -> Option<&str> {
@@ -189,16 +175,6 @@ fn respond(done: Result<(), InterventionError>) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_host_is_this_machine_or_foreign() {
-        for here in ["localhost:9000", "localhost", "LocalHost:80", "127.0.0.1:80", "127.0.0.2", "[::1]:80", "[::1]"] {
-            assert!(is_here(here), "{here}");
-        }
-        for foreign in ["example.org:80", "localhost.example.org:80", "127.0.0.1.example.org", "example.org@localhost", "10.0.0.1:80", ""] {
-            assert!(!is_here(foreign), "{foreign}");
-        }
-    }
 
     #[test]
     fn values_of_an_address_are_found_by_their_name() {

@@ -80,7 +80,7 @@ impl IntoResponse for Refusal {
 
 async fn join(
     State(classroom): State<Classroom>,
-    ConnectInfo(Peer(address)): ConnectInfo<Peer>,
+    ConnectInfo(Peer { address, .. }): ConnectInfo<Peer>,
     uri: Uri,
     name: String,
 ) -> Result<String, Refusal> {

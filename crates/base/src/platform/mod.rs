@@ -17,6 +17,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::signal::Signal;
 use nix::sys::time::TimeValLike as _;
 use nix::sys::utsname::uname;
+use nix::unistd::geteuid;
 
 /// With the value `portable`, Linux is used like any other Unix. Tests run the code path of macOS this way.
 pub const VARIABLE: &str = "TICKETCD_PLATFORM";
@@ -35,6 +36,16 @@ pub fn current() -> &'static dyn Platform {
         }
     }
     &portable::Portable
+}
+
+/// The owner of the socket at the other end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DialingUser {
+    Id(u32),
+    /// The program has closed its socket already, and the kernel has forgotten whose it was.
+    Gone,
+    /// The connection comes from elsewhere, or the kernel does not show it.
+    Unknown,
 }
 
 /// What differs between operating systems. A provided method is what a system without the feature does.
@@ -99,9 +110,14 @@ pub trait Platform: Sync {
     /// How much more memory this process can get, or all of the machine's memory where only that is known.
     fn available_bytes(&self) -> Option<u64>;
 
+    /// Who has dialled a loopback connection.
+    fn dialing_user(&self, _dialer: SocketAddr, _own: SocketAddr) -> DialingUser {
+        DialingUser::Unknown
+    }
+
     /// Whether the dialer of a loopback connection is known to be another user.
-    fn is_other_user(&self, _dialer: SocketAddr, _own: SocketAddr) -> bool {
-        false
+    fn is_other_user(&self, dialer: SocketAddr, own: SocketAddr) -> bool {
+        matches!(self.dialing_user(dialer, own), DialingUser::Id(id) if id != geteuid().as_raw())
     }
 
     /// The process that dialled a loopback connection, if it can be found. Its children may have inherited the socket.

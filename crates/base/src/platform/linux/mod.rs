@@ -23,7 +23,7 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use socket2::SockRef;
 
-use super::{CpuTimes, Platform, Process, THIS_PROGRAM};
+use super::{CpuTimes, DialingUser, Platform, Process, THIS_PROGRAM};
 
 /// What unmounts FUSE for users who may not do it themselves.
 const MOUNT_HELPERS: [&str; 2] = ["fusermount3", "fusermount"];
@@ -110,8 +110,8 @@ impl Platform for Linux {
         Some(of_machine.min(of_group.unwrap_or(u64::MAX)))
     }
 
-    fn is_other_user(&self, dialer: SocketAddr, own: SocketAddr) -> bool {
-        sockets::is_foreign(dialer, own)
+    fn dialing_user(&self, dialer: SocketAddr, own: SocketAddr) -> DialingUser {
+        sockets::dialing_user(dialer, own)
     }
 
     fn dialing_process(&self, dialer: SocketAddr, own: SocketAddr) -> Option<u32> {

@@ -1,17 +1,17 @@
 //! Whose a connection of this machine is, as the kernel shows it.
 //!
-//! The ports of the proxies are open to every user of the machine, and the members behind them have no authentication. The kernel
+//! The ports of the proxies and the pages are open to every user of the machine, and none of them asks for a password. The kernel
 //! shows the user of each socket of the machine in `/proc/net/tcp`, and with it of the other end of a connection over the loopback.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
-use nix::unistd::geteuid;
+use crate::platform::{DialingUser, Platform as _};
 
-use crate::platform::Platform as _;
+const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 
 /// A table of sockets is read a page at a time, and can skip a socket if others close meanwhile.
 const TABLE_READS_MAX: usize = 3;
@@ -21,18 +21,21 @@ const TABLE_READS_MAX: usize = 3;
 static DIALERS: Mutex<Vec<(u32, HashSet<PathBuf>)>> = Mutex::new(Vec::new());
 const DIALERS_MAX: usize = 16;
 
-/// Whether the other end of a connection over the loopback is a socket of another user. A connection from elsewhere, one that is closed
-/// already, and one that the kernel does not show are not known to be.
-pub(super) fn is_foreign(dialer: SocketAddr, own: SocketAddr) -> bool {
-    // The proxies listen on addresses of IPv4.
-    let (IpAddr::V4(from), IpAddr::V4(to)) = (dialer.ip(), own.ip()) else { return false };
-    if !from.is_loopback() {
-        return false;
+/// The owner of the socket at the other end of a connection over the loopback.
+pub(super) fn dialing_user(dialer: SocketAddr, own: SocketAddr) -> DialingUser {
+    let from = dialer.ip().to_canonical();
+    let to = own.ip().to_canonical();
+    // A program may dial the loopback from any address of the machine.
+    if !from.is_loopback() && !to.is_loopback() {
+        return DialingUser::Unknown;
     }
-    let local = (from, dialer.port());
-    let remote = (to, own.port());
-    let in_table = || owner(&fs::read_to_string("/proc/net/tcp").ok()?, local, remote);
-    super::sock_diag::owner(local, remote).or_else(in_table).is_some_and(|owner| owner != geteuid().as_raw())
+    if let (IpAddr::V4(from), IpAddr::V4(to)) = (from, to)
+        && let Some(user) = super::sock_diag::owner((from, dialer.port()), (to, own.port()))
+    {
+        return DialingUser::Id(user);
+    }
+    let in_table = |table| owner(&fs::read_to_string(table).ok()?, (from, dialer.port()), (to, own.port()));
+    (0..TABLE_READS_MAX).find_map(|_| TABLES.into_iter().find_map(in_table)).unwrap_or(DialingUser::Unknown)
 }
 
 /// The process at the other end of a connection over the loopback.
@@ -65,14 +68,14 @@ fn inode(dialer: SocketAddr, own: SocketAddr) -> Option<String> {
     if let Some(inode) = super::sock_diag::inode((from, dialer.port()), (to, own.port())) {
         return Some(inode.to_string());
     }
-    let local = written((from, dialer.port()));
-    let remote = written((to, own.port()));
+    let local = written((from.into(), dialer.port()));
+    let remote = written((to.into(), own.port()));
     let of_line = |line: &str| {
         let mut fields = line.split_ascii_whitespace().skip(1);
         let is_it = fields.next()?.ends_with(&local) && fields.next()?.ends_with(&remote);
         fields.nth(6).filter(|inode| is_it && *inode != "0").map(str::to_owned)
     };
-    ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().find_map(|table| fs::read_to_string(table).ok()?.lines().find_map(of_line))
+    TABLES.into_iter().find_map(|table| fs::read_to_string(table).ok()?.lines().find_map(of_line))
 }
 
 fn files_of(process: u32) -> HashSet<PathBuf> {
@@ -81,25 +84,44 @@ fn files_of(process: u32) -> HashSet<PathBuf> {
 }
 
 /// The user of the socket with this local and this remote address.
-fn owner(table: &str, local: (Ipv4Addr, u16), remote: (Ipv4Addr, u16)) -> Option<u32> {
-    let (local, remote) = (written(local), written(remote));
+fn owner(table: &str, local: (IpAddr, u16), remote: (IpAddr, u16)) -> Option<DialingUser> {
+    let local = written(local);
+    let remote = written(remote);
     table.lines().find_map(|line| {
         let mut fields = line.split_ascii_whitespace().skip(1);
-        let is_it = fields.next()? == local && fields.next()? == remote;
+        if !is_shown_as(fields.next()?, &local) || !is_shown_as(fields.next()?, &remote) {
+            return None;
+        }
         // The state, the queues, the timer, and the retransmissions are between the addresses and the user. A socket that its program has
         // closed has no inode and no user any more: the kernel shows 0 for both.
-        let (user, inode) = (fields.nth(4)?, fields.nth(1)?);
-        user.parse().ok().filter(|_| is_it && inode != "0")
+        let user = fields.nth(4)?.parse().ok()?;
+        let inode = fields.nth(1)?;
+        Some(if inode == "0" { DialingUser::Gone } else { DialingUser::Id(user) })
     })
 }
 
-/// An address as the table has it: the four bytes as a number of this machine, in hexadecimal.
-fn written((address, port): (Ipv4Addr, u16)) -> String {
-    format!("{:08X}:{port:04X}", u32::from_ne_bytes(address.octets()))
+/// Whether a field of a table is this [`written`] address. A socket of IPv6 shows an address of IPv4 behind the prefix `::ffff`.
+fn is_shown_as(field: &str, address: &str) -> bool {
+    let mapped = if cfg!(target_endian = "little") { "0000000000000000FFFF0000" } else { "00000000000000000000FFFF" };
+    field.strip_suffix(address).is_some_and(|prefix| prefix.is_empty() || prefix == mapped)
+}
+
+/// An address as the table has it: each four bytes as a number of this machine, in hexadecimal.
+fn written((address, port): (IpAddr, u16)) -> String {
+    let bytes = match address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    };
+    let words = bytes.as_chunks().0.iter().map(|word| format!("{:08X}", u32::from_ne_bytes(*word)));
+    format!("{}:{port:04X}", words.collect::<Vec<_>>().concat())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    use nix::unistd::geteuid;
+
     use super::*;
 
     const TABLE: &str = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n\
@@ -111,11 +133,22 @@ mod tests {
     #[test]
     #[cfg(target_endian = "little")]
     fn the_other_end_of_a_connection_has_an_owner() {
-        let at = |port| (Ipv4Addr::LOCALHOST, port);
-        assert_eq!(owner(TABLE, at(0x1f90), at(0xbb8)), Some(1001));
-        assert_eq!(owner(TABLE, at(0x1f91), at(0xbb8)), None, "in TIME_WAIT");
-        assert_eq!(owner(TABLE, at(0x1f92), at(0xbb8)), None, "in FIN_WAIT2");
+        let at = |port| (IpAddr::from(Ipv4Addr::LOCALHOST), port);
+        assert_eq!(owner(TABLE, at(0x1f90), at(0xbb8)), Some(DialingUser::Id(1001)));
+        assert_eq!(owner(TABLE, at(0x1f91), at(0xbb8)), Some(DialingUser::Gone), "in TIME_WAIT");
+        assert_eq!(owner(TABLE, at(0x1f92), at(0xbb8)), Some(DialingUser::Gone), "in FIN_WAIT2");
         assert_eq!(owner(TABLE, at(0xbb8), at(0x1f90)), None);
+    }
+
+    #[test]
+    #[cfg(target_endian = "little")]
+    fn a_socket_of_ipv6_has_an_owner_too() {
+        let line = |address: &str| format!("0: {address}:1F90 {address}:0BB8 01 00000000:00000000 00:00000000 00000000 1001 0 22 1");
+        let found = |table: &str, address: IpAddr| owner(table, (address, 0x1f90), (address, 0xbb8));
+        let native = line("00000000000000000000000001000000");
+        assert_eq!(found(&native, Ipv6Addr::LOCALHOST.into()), Some(DialingUser::Id(1001)));
+        assert_eq!(found(&line("0000000000000000FFFF00000100007F"), Ipv4Addr::LOCALHOST.into()), Some(DialingUser::Id(1001)));
+        assert_eq!(found(&native, Ipv4Addr::LOCALHOST.into()), None);
     }
 
     #[test]
@@ -124,11 +157,11 @@ mod tests {
         let dialer = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (accepted, _) = listener.accept().unwrap();
         let (peer, own) = (accepted.peer_addr().unwrap(), accepted.local_addr().unwrap());
-        assert!(!is_foreign(peer, own));
+        let this_user = DialingUser::Id(geteuid().as_raw());
+        assert_eq!(dialing_user(peer, own), this_user);
         assert_eq!(dialing_process(peer, own), Some(std::process::id()));
         let table = fs::read_to_string("/proc/net/tcp").unwrap();
-        let (IpAddr::V4(from), IpAddr::V4(to)) = (peer.ip(), own.ip()) else { panic!() };
-        assert_eq!(owner(&table, (from, peer.port()), (to, own.port())), Some(geteuid().as_raw()));
+        assert_eq!(owner(&table, (peer.ip(), peer.port()), (own.ip(), own.port())), Some(this_user));
 
         let mut child =
             std::process::Command::new("sleep").arg("60").stdin(std::os::fd::OwnedFd::from(dialer.try_clone().unwrap())).spawn().unwrap();
