@@ -18,6 +18,9 @@ use crate::support::{Output, Until, read_json, ticketcd};
 const PYTHON: &str = "import sys\nfor _ in sys.stdin:\n    print('{\"conflict\": true}', flush=True)\n";
 const BASH: &str = "#!/bin/bash\nanswers=('{\"conflict\": true}')\nwhile read -r _; do\n  echo \"${answers[0]}\"\ndone\n";
 
+/// A secret in the teacher's environment.
+const TOKEN: &str = "teacher-token-0123456789";
+
 /// A file of a zip, with the fields that the tests vary.
 #[derive(Clone, Copy, Default)]
 struct Zipped<'a> {
@@ -70,6 +73,7 @@ fn grade(directory: &Path, export: &str) -> Output {
         .set(&["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "dataset.users=5"])
         .current_dir(directory)
         .env("COLUMNS", "400")
+        .env("MOODLE_TOKEN", TOKEN)
         .run()
 }
 
@@ -132,6 +136,30 @@ fn scripts_are_run_as_students_save_them_and_keep_their_names() {
     assert_rows(directory.path(), &output, &responded, &not_run);
     assert_eq!(fs::read_to_string(class.join("अनन्या.sh")).unwrap(), bash);
     assert!(directory.path().join("out/张伟-1/report.html").is_file());
+}
+
+#[test]
+fn a_script_gets_neither_the_teachers_folder_nor_the_environment() {
+    let directory = tempfile::tempdir().unwrap();
+    let careless =
+        BASH.replacen('\n', "\nenv >&2\necho notes > results.csv && echo notes > \"${0%/*}/.marks\" && echo \"wrote in $PWD\" >&2\n", 1);
+    let grades = "last week's grades";
+    write(
+        directory.path(),
+        &[file("results.csv", grades), file("class/.marks", grades), file("class/ann.sh", &careless), file("class/bob/buy.sh", &careless)],
+    );
+    let output = grade(directory.path(), "class");
+    output.expect_code(0);
+    assert_rows(directory.path(), &output, &["ann", "bob"], &[]);
+    for own in ["results.csv", "class/.marks"] {
+        assert_eq!(fs::read_to_string(directory.path().join(own)).unwrap(), grades, "{own}");
+    }
+    for student in ["ann", "bob"] {
+        let log = fs::read_to_string(directory.path().join(format!("out/{student}-1/script.log"))).unwrap();
+        assert!(log.contains("PATH=") && !log.contains("MOODLE_TOKEN"), "{log}");
+        let scratch = log.lines().find_map(|line| line.split_once("wrote in ")).unwrap_or_else(|| panic!("{log}")).1;
+        assert!(log.contains(&format!("HOME={scratch}")) && !Path::new(scratch).exists(), "{log}");
+    }
 }
 
 #[test]

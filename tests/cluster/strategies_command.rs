@@ -16,8 +16,15 @@ fn load(command: &[&str], timeout: Span) -> Load {
     // The shell scripts serve a single order.
     let copies = if command[0] == "sh" { 1 } else { 8 };
     let run = command.iter().map(|&word| word.to_owned()).collect();
-    let settings =
-        CommandSettings { run, timeout, read: types::ReadMode::default(), only_shop_keys: false, copies: Some(copies), reserves_for: None };
+    let settings = CommandSettings {
+        run,
+        timeout,
+        read: types::ReadMode::default(),
+        only_shop_keys: false,
+        scratch: None,
+        copies: Some(copies),
+        reserves_for: None,
+    };
     Load { strategy: types::Strategy::Command(settings), buyers: 20, ..Load::default() }
 }
 

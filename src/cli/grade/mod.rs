@@ -63,8 +63,15 @@ pub(super) struct Args {
 
 impl Args {
     /// The shop, with a script as its strategy.
-    fn scenario(&self, command: &[String]) -> Result<Scenario, Failure> {
-        let strategy = [("run", Value::from(command.to_vec())), ("timeout", "2s".into()), ("only_shop_keys", true.into())];
+    fn scenario(&self, command: &[String], is_unpacked: bool) -> Result<Scenario, Failure> {
+        // Any other script is among the teacher's files, where it must not write.
+        let scratch = if is_unpacked { "in-place" } else { "copy" };
+        let strategy = [
+            ("run", Value::from(command.to_vec())),
+            ("timeout", "2s".into()),
+            ("only_shop_keys", true.into()),
+            ("scratch", scratch.into()),
+        ];
         // The load is long enough to oversell, and leaves time for a class. A script that hangs loses two seconds for each order.
         let mut overrides = vec![
             Override::new("load.duration", "8s"),
@@ -81,7 +88,7 @@ pub(super) async fn execute(mut args: Args) -> Result<Exit, Failure> {
     let first_seed = args.seeds.first().copied().unwrap_or_default();
     let class = Class::open(&args.folder)?;
     // What is wrong for every student is reported before anything is written.
-    let shop = args.scenario(&["SCRIPT".to_owned()])?;
+    let shop = args.scenario(&["SCRIPT".to_owned()], false)?;
     run::preflight(RunOptions::new(shop.clone(), first_seed, None)).await?;
     let directory = create_directory(args.out.as_deref(), "matrix")?;
     let mut submissions = class.submissions(&directory.join(SUBMISSIONS));
@@ -138,7 +145,8 @@ impl Suite for Grading<'_> {
             let submission = &self.submissions[index];
             let Ok(command) = &submission.command else { continue };
             let name = format!("{}-{seed}", submission.directory);
-            let options = RunOptions::new(self.args.scenario(command)?, seed, Some(self.directory.join(&name)));
+            let is_unpacked = command.last().is_some_and(|script| Path::new(script).starts_with(self.directory.join(SUBMISSIONS)));
+            let options = RunOptions::new(self.args.scenario(command, is_unpacked)?, seed, Some(self.directory.join(&name)));
             return Ok(Some(((index, name), options)));
         }
         Ok(None)

@@ -13,6 +13,8 @@ use super::protocol::EXPECTED;
 pub enum ScriptError {
     #[error("cannot create {}: {}", path.display(), io_reason(error))]
     Log { path: PathBuf, error: io::Error },
+    #[error("cannot prepare a scratch folder for the script in TMPDIR: {}", io_reason(.0))]
+    NoScratch(io::Error),
     #[error("the script `{script}` cannot be started: {}", io_reason(error))]
     NotStarted { script: String, error: io::Error },
     #[error("the script `{script}` ended ({status}) in the middle of an order")]

@@ -15,6 +15,7 @@
 mod error;
 mod log;
 mod protocol;
+mod scratch;
 mod script;
 mod stamps;
 
@@ -44,6 +45,7 @@ use tokio::time::Instant;
 use self::error::ScriptError;
 use self::log::ScriptLog;
 use self::protocol::{ScriptMessage, error_text, order_line, reply};
+use self::scratch::ScratchMode;
 use self::script::{Program, Script};
 use super::checkout::{Checkout, Receipt};
 use super::refusal::rejected;
@@ -75,6 +77,9 @@ pub struct CommandSettings {
     /// Allow the script to write only the shop's keys. Even without this, a script cannot write outside the prefix of its orders.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_shop_keys: bool,
+    /// Start the script in an empty temporary folder and with a minimal environment, instead of your own. `ticketcd grade` sets this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scratch: Option<ScratchMode>,
     /// How many processes of the script serve the buyers, each one order at a time. The default is 8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 128))]
@@ -119,7 +124,7 @@ impl StrategySettings for CommandSettings {
     fn start(&self, context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {
         let supervision = context.supervision.map(|given| (given.supervisor.to_owned(), Arc::new(ScriptLog::new(given.log))));
         Arc::new(Command {
-            program: Program { command: self.run.clone(), supervision },
+            program: Program { command: self.run.clone(), supervision, scratch_mode: self.scratch, scratch: Mutex::default() },
             settings: self.clone(),
             idle: Mutex::default(),
             permits: Semaphore::new(self.copies_for(context.buyers) as usize),

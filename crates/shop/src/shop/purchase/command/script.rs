@@ -1,5 +1,6 @@
 //! A process of the user's script, which reads and writes lines.
 
+use std::ffi::OsString;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
@@ -19,6 +21,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::error::ScriptError;
 use super::log::ScriptLog;
 use super::protocol::ScriptMessage;
+use super::scratch::{Scratch, ScratchMode};
 
 /// The longest line that a script may write, bytes: etcd itself accepts no larger request.
 const LINE_BYTES_MAX: u64 = 4 << 20;
@@ -34,6 +37,10 @@ pub struct Program {
     pub command: Vec<String>,
     /// The supervisor that ends the script when ticketcd ends, and the log of its standard error. `None` outside a run.
     pub supervision: Option<(PathBuf, Arc<ScriptLog>)>,
+    /// Set if the script gets a scratch folder.
+    pub scratch_mode: Option<ScratchMode>,
+    /// That folder, once the first process has been started.
+    pub scratch: Mutex<Option<Scratch>>,
 }
 
 /// A running script. Dropping it ends its process group. In a run a supervisor does that, also when this program is killed, and
@@ -54,15 +61,25 @@ impl Program {
         let name = self.command.join(" ");
         let not_started = |error: io::Error| ScriptError::NotStarted { script: name.clone(), error };
         let program = self.command.first().map_or("", String::as_str);
-        let mut command = Command::new(program);
+        let mut scratch = self.scratch.lock();
+        if let (Some(mode), None) = (self.scratch_mode, scratch.as_ref()) {
+            let supervisor = self.supervision.as_ref().map(|(supervisor, _)| supervisor.as_path());
+            *scratch = Some(Scratch::create(mode, &self.command, supervisor).map_err(ScriptError::NoScratch)?);
+        }
+        let words = scratch.as_ref().map_or_else(|| self.command.iter().map(OsString::from).collect(), |scratch| scratch.words.clone());
+        let executable = words.first().cloned().unwrap_or_default();
+        let mut command = Command::new(&executable);
         if let Some((supervisor, _)) = &self.supervision {
             // The supervisor could report that there is no such program only when the script is needed.
             find(program, std::env::var_os("PATH").as_deref().map(std::env::split_paths).into_iter().flatten())
                 .map_err(|code| not_started(code.into()))?;
             command = Command::new(supervisor);
-            command.arg0("ticketcd").args(["supervisor", "--pass-on", "--", program]).stderr(Stdio::piped());
+            command.arg0("ticketcd").args(["supervisor", "--pass-on", "--"]).arg(&executable).stderr(Stdio::piped());
         }
-        command.args(self.command.iter().skip(1)).stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0);
+        if let Some(scratch) = scratch.as_ref() {
+            scratch.confine(command.as_std_mut());
+        }
+        command.args(words.iter().skip(1)).stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0);
         let mut child = command.spawn().map_err(not_started)?;
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or_else(|| not_started(io::ErrorKind::BrokenPipe.into()))?;
