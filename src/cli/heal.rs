@@ -44,9 +44,9 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
             None => format!("Nothing to heal: {healed}.\n"),
         });
     }
-    // The directory may be someone else's: its commands are shown before they are run.
+    // The directory may be someone else's: its commands are shown, whole, before they are run.
     for heal in &due {
-        print(&format!("{} · {}: {}\n", printable::cell(&heal.member), heal.kind.name(), printable::cell(&heal.command)))?;
+        print(&format!("{} · {}: {}\n", printable::cell(&heal.member), heal.kind.name(), printable::text(&heal.command)))?;
     }
     if !args.yes && !is_confirmed()? {
         return Err(Failure::usage("nothing was run; pass --yes to run these commands"));

@@ -25,3 +25,12 @@ fn what_a_killed_run_left_broken_is_healed_after_a_confirmation() {
     nix::unistd::mkfifo(&file, nix::sys::stat::Mode::S_IRWXU).unwrap();
     ticketcd(&["heal"]).arg(run.path()).arg("--yes").run().expect_code(64).expect_text("heal.json");
 }
+
+#[test]
+fn a_long_command_is_shown_whole() {
+    let run = tempfile::tempdir().unwrap();
+    let command = format!("true{}; echo the end", " --an-ordinary-option".repeat(50));
+    fs::write(run.path().join("heal.json"), format!(r#"[{{"member":"m1","kind":"start","command":{command:?},"timeout":"20s"}}]"#))
+        .unwrap();
+    ticketcd(&["heal"]).arg(run.path()).run().expect_code(64).expect_stdout(&command);
+}
