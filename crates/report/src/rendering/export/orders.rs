@@ -82,7 +82,9 @@ fn optional(value: Option<impl ToString>) -> String {
 
 /// Somebody else's text, which a spreadsheet must not take for a formula or a value, nor a terminal for a command.
 fn text(text: &str) -> String {
-    let is_formula = |part: &str| part.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+    // Quotation marks at the start of a cell are not part of its content.
+    let is_skipped = |letter: char| letter.is_whitespace() || letter == '"';
+    let is_formula = |part: &str| part.trim_start_matches(is_skipped).starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
     // A spreadsheet that splits lines at semicolons does so within quotation marks too, unless they open its cell.
     let text = text
         .split(';')
@@ -105,13 +107,16 @@ fn is_like_a_value(text: &str) -> bool {
     text.parse::<f64>().is_ok() || text.split(|letter: char| !letter.is_alphabetic()).all(is_of_a_date)
 }
 
-/// A ticket type can have any name, so no simpler list of them could be read back.
+/// A ticket type can have any name, so no simpler list of them could be read back. A semicolon can only be inside a name, and is escaped
+/// so that it starts no cell.
 fn json(by_type: &impl Serialize) -> String {
-    printable::json(&serde_json::to_string(by_type).unwrap_or_default()).into_owned()
+    printable::json(&serde_json::to_string(by_type).unwrap_or_default()).replace(';', "\\u003b")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use ticketcd_synth::testing::{RequestOutcome, Shape, Simulation};
 
     use super::*;
@@ -153,6 +158,18 @@ mod tests {
     fn a_name_is_never_a_formula() {
         assert_eq!(["=1+1", " @SUM(A1)", "-2", "+x", "Jay-Z"].map(text), ["'=1+1", "' @SUM(A1)", "'-2", "'+x", "Jay-Z"]);
         assert!(!text("a\r\n=1\t=2\u{1b}").contains(char::is_control));
+    }
+
+    #[test]
+    fn no_cell_is_a_formula_when_lines_are_split_at_semicolons() {
+        for name in ["VIP;=1+1;", "VIP;\"=1+1\";", "VIP; @SUM(A1)", "\";\"\"-1"] {
+            let by_type = BTreeMap::from([(name.to_owned(), 2)]);
+            let mut table = WriterBuilder::new().quote_style(QuoteStyle::NonNumeric).from_writer(Vec::new());
+            table.write_record([text("first"), text(name), json(&by_type)]).unwrap();
+            let line = String::from_utf8(table.into_inner().unwrap()).unwrap();
+            assert!(line.split(';').all(|cell| !cell.trim_start_matches([' ', '"']).starts_with(['=', '@', '-'])), "{line}");
+            assert_eq!(serde_json::from_str::<BTreeMap<String, u32>>(&json(&by_type)).unwrap(), by_type);
+        }
     }
 
     #[test]
