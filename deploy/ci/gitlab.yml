@@ -33,12 +33,14 @@
       # The rest of that directory is private.
       - .ticketcd-cache/etcd
   script:
-    - rm -rf .ticketcd-source
-    - git init --quiet .ticketcd-source
-    - git -C .ticketcd-source fetch --quiet --depth 1 "$TICKETCD_REPOSITORY" "$TICKETCD_REF"
-    - git -C .ticketcd-source checkout --quiet FETCH_HEAD
+    # Outside the project, so that none of its files is in the way.
+    - ticketcd_source=$(mktemp -d)
+    - git init --quiet "$ticketcd_source"
+    - git -C "$ticketcd_source" fetch --quiet --depth 1 "$TICKETCD_REPOSITORY" "$TICKETCD_REF"
+    - git -C "$ticketcd_source" checkout --quiet FETCH_HEAD
     # The image's own Rust: rust-toolchain.toml would make rustup download another one.
-    - RUSTUP_TOOLCHAIN=${RUST_VERSION:-stable} .ticketcd-source/deploy/ci/install.sh .ticketcd
+    - RUSTUP_TOOLCHAIN=${RUST_VERSION:-stable} "$ticketcd_source"/deploy/ci/install.sh .ticketcd
+    - rm -rf "$ticketcd_source"
     - export PATH="$PWD/.ticketcd/bin:$PATH"
     # The flags are words, so they are not quoted.
     - ticketcd-step "$SCENARIO" $FLAGS

@@ -14,7 +14,7 @@ use ticketcd_shop::shop::queries::names::exists;
 use ticketcd_shop::shop::queries::{Found, FoundEvent, Named, event_of};
 use ticketcd_shop::shop::{BuyerState, Order, PurchaseResult, Shop};
 
-use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
+use super::connection::{Access, COMMAND_TIMEOUT, NamedQuota, ShopSession};
 use super::exit::CodeMeaning;
 use super::{Exit, Failure, print_as};
 use crate::run::{base36, purchase_date};
@@ -25,7 +25,7 @@ pub(super) const EXIT_CODES: [CodeMeaning; 6] = [
     (1, "not sold", "sold out, rejected, or abandoned after conflicts; nothing was written"),
     (2, "unknown", "the response was lost: check with `ticketcd query purchases` whether the order was placed"),
     (6, "unavailable", "no member is available, or there is no shop under the prefix"),
-    (64, "usage", "no such user, event or ticket type, or an invalid order; nothing was written"),
+    (64, "usage", "no such user, event or ticket type, an invalid order, or an unknown quota; nothing was written"),
     (70, "internal", "internal error (please report it)"),
 ];
 
@@ -42,6 +42,8 @@ pub(super) struct Args {
     /// The user who buys the tickets
     #[arg(long = "buyer", value_name = "USER")]
     user: String,
+    #[command(flatten)]
+    quota: NamedQuota,
     #[command(flatten)]
     access: Access,
 }
@@ -92,7 +94,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         return Err(Failure::Usage(format!("invalid order: {fault}")));
     }
     let event = deadline.bound(offered(&mut session, &order)).await?;
-    let _account = deadline.bound(async { Ok(session.prepare_to_write().await) }).await?;
+    let _account = deadline.bound(session.prepare_to_write(&args.quota)).await?;
     let shop = Shop {
         keys: session.keys.clone(),
         run_tag: run_tag(milliseconds, &order.user).into(),

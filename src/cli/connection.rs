@@ -8,9 +8,9 @@ use std::time::Duration;
 use clap::ValueHint;
 use clap::builder::BoolishValueParser;
 use itertools::Itertools;
-use ticketcd_base::settings::units::Span;
+use ticketcd_base::settings::units::{Bound, Span};
 use ticketcd_client::etcd::errors::is_refusal;
-use ticketcd_client::etcd::quota::Account;
+use ticketcd_client::etcd::quota::{Account, UnknownQuota};
 use ticketcd_client::etcd::{Client, ClientError, Endpoint, RecordingClient, Security, variables};
 use ticketcd_client::record::Sink;
 use ticketcd_client::space::Plan;
@@ -226,11 +226,31 @@ fn warn(warning: impl Display) {
     note_wrapped(&format!("ticketcd: warning: {warning}"));
 }
 
+/// The flag of the commands that write to an existing cluster.
+#[derive(clap::Args)]
+pub(super) struct NamedQuota {
+    /// The members' database quota, such as 8GiB. It is required if a member's quota cannot be read [default: what the members report]
+    #[arg(long = "quota", id = "quota", value_name = "SIZE", value_parser = quota_bytes)]
+    bytes: Option<u64>,
+}
+
+fn quota_bytes(text: &str) -> Result<u64, String> {
+    match text.parse() {
+        Ok(Bound::Size(bytes) | Bound::Number(bytes)) if bytes >= 1.0 => Ok(bytes as u64),
+        _ => Err("write the members' --quota-backend-bytes, such as 8GiB".to_owned()),
+    }
+}
+
 /// Opens the account that a command's writes and deletions draw on, and warns of the members that it cannot protect.
-pub(super) async fn open_account(clients: &[Client], named_quota: Option<u64>, plan: Plan) -> Account {
-    let account = Account::open(clients, named_quota, plan).await;
+pub(super) async fn open_account(clients: &[Client], quota: &NamedQuota, plan: Plan) -> Result<Account, Failure> {
+    let account = Account::open(clients, quota.bytes, plan).await;
+    admit(account, Account::require_quota)
+}
+
+fn admit(account: Account, requirement: fn(&Account) -> Result<(), UnknownQuota>) -> Result<Account, Failure> {
+    requirement(&account).map_err(Failure::usage)?;
     account.unprotected().iter().for_each(warn);
-    account
+    Ok(account)
 }
 
 /// A client of a member that responds. It is asked for what every user of the shop may read: its status is for `root` only in some
@@ -274,10 +294,11 @@ impl ShopSession {
     }
 
     /// Makes the session's writes draw on an account, which has to be kept until the last of them.
-    pub(super) async fn prepare_to_write(&self) -> Account {
-        let account = open_account(&self.clients, None, Plan::Finish).await;
+    pub(super) async fn prepare_to_write(&self, quota: &NamedQuota) -> Result<Account, Failure> {
+        let account = Account::open(&self.clients, quota.bytes, Plan::Finish).await;
+        let account = admit(account, Account::require_quota_of_responding)?;
         account.pay_for(self.caller.sink());
-        account
+        Ok(account)
     }
 
     /// Runs a query against one member after the other until one responds.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use ticketcd_base::printable;
 use ticketcd_base::settings::catalogue::{CatalogueFile, ColumnNames};
 use ticketcd_base::settings::types;
-use ticketcd_base::settings::units::{Bound, Span};
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::note;
 use ticketcd_client::etcd::quota::Account;
 use ticketcd_client::etcd::remains::{count_keys, count_leases};
@@ -19,19 +19,22 @@ use ticketcd_client::space::{Plan, tombstone_bytes};
 use ticketcd_history::impact::ForeignKeys;
 use ticketcd_load::workload::OVERHEAD_BYTES;
 use ticketcd_model::Keyspace;
-use ticketcd_report::numbers::{count, size};
+use ticketcd_report::numbers::{count, counted, size};
 use ticketcd_report::summary;
 use ticketcd_shop::dataset::{self, CleanUp, Dataset, DatasetError, Entry, LoadOptions, Loaded, Progress, Removed, Target, Verified};
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{Access, Connection, open_account};
-use super::{Exit, Failure, interruptible, note_wrapped, print_as};
+use super::connection::{Access, Connection, NamedQuota, open_account};
+use super::{Exit, Failure, cannot, interruptible, note_wrapped, print_as};
 use crate::scenario::{Scenario, describe_catalogue};
+use crate::tasks::blocking;
 
 /// How long a request may take: longer than etcd itself waits for an election.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest time of a command, unless `--command-timeout` sets it.
 const COMMAND_TIMEOUT: Span = Span::seconds(3_600);
+/// How many of the longer prefixes are listed.
+const PREFIXES_SHOWN_MAX: usize = 5;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {
@@ -41,8 +44,8 @@ pub(super) enum Command {
     Load {
         #[command(flatten)]
         shop: Shop,
-        /// First remove the keys that ticketcd wrote under the prefix, then write the shop even if other keys remain. With an empty prefix,
-        /// nothing is removed
+        /// First remove the keys that ticketcd wrote under the prefix, then write the shop even if other keys remain. Runs under longer
+        /// prefixes stay, and with an empty prefix nothing is removed
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -59,22 +62,19 @@ pub(super) enum Command {
     },
     /// Remove the keys and leases that ticketcd has left under the prefix
     ///
-    /// All other keys stay, and the first few are listed. A prefix that ends in a slash also covers the runs one level below it.
+    /// All other keys stay, and the first few are listed. Runs and shops under a longer prefix stay too, so pass a run's own prefix to
+    /// remove its keys. The keys of a run that is still going on are never removed.
     ///
     /// Each deletion adds a tombstone to the database, so the command stops early rather than take the database above 95% of its quota.
     Clean {
+        /// Do not ask before removing keys that look like ticketcd's but have no marker, such as those of an earlier version
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         quota: NamedQuota,
         #[command(flatten)]
         access: Access,
     },
-}
-
-#[derive(clap::Args)]
-pub(super) struct NamedQuota {
-    /// The members' database quota, such as 8GiB [default: what the members report, or 2GiB]
-    #[arg(long = "quota", id = "quota", value_name = "SIZE", value_parser = quota_bytes)]
-    bytes: Option<u64>,
 }
 
 #[derive(clap::Args)]
@@ -154,13 +154,6 @@ fn bounds<Number: FromStr>(text: &str, what: &str) -> Result<(Number, Number), S
     Ok((number(min)?, number(max.trim_start_matches('='))?))
 }
 
-fn quota_bytes(text: &str) -> Result<u64, String> {
-    match text.parse() {
-        Ok(Bound::Size(bytes) | Bound::Number(bytes)) if bytes >= 1.0 => Ok(bytes as u64),
-        _ => Err("write the members' --quota-backend-bytes, such as 8GiB".to_owned()),
-    }
-}
-
 pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
     let stop = interruptible("finishing in-flight requests")?;
     let (Command::Load { access, .. } | Command::Verify { access, .. } | Command::Clean { access, .. }) = &command;
@@ -194,6 +187,25 @@ struct Done {
     foreign: Option<ForeignKeys>,
 }
 
+impl Done {
+    /// Adds the longer prefixes that were left alone.
+    fn beside(mut self, other_prefixes: &[String]) -> Self {
+        if other_prefixes.is_empty() {
+            return self;
+        }
+        let shown: Vec<String> = other_prefixes.iter().take(PREFIXES_SHOWN_MAX).map(|prefix| printable::cell(prefix)).collect();
+        let more = if other_prefixes.len() > shown.len() { ", …" } else { "" };
+        self.sentence += &format!(
+            " ticketcd also has keys under {} ({}{more}), and left them alone. To remove them, pass such a prefix to `dataset clean` \
+             with --prefix.",
+            if other_prefixes.len() == 1 { "a longer prefix" } else { "longer prefixes" },
+            shown.join(", ")
+        );
+        self.json["other_prefixes"] = json!(other_prefixes);
+        self
+    }
+}
+
 async fn run_command(command: &Command, connection: &Connection, stop: CancellationToken) -> Result<Result<Done, DatasetError>, Failure> {
     let keys = connection.keyspace();
     let prefix = keys.prefix();
@@ -204,11 +216,11 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
             let dataset = shop.generate(&keys)?;
             let target = connect().await?;
             let clean_up_bytes = dataset.entries.iter().map(|entry| tombstone_bytes(entry.key.len())).sum();
-            let account = open_account(&target.clients, quota.bytes, Plan::Load { clean_up_bytes }).await;
+            let account = open_account(&target.clients, quota, Plan::Load { clean_up_bytes }).await?;
             account.pay_for(&target.sink);
             check_room(&dataset, &target, &account, *force).await?;
             let loaded = dataset::load(&dataset, &target, options, reporter("Writing")).await;
-            loaded.map(|Loaded { written, skipped, mut foreign }| {
+            loaded.map(|Loaded { written, skipped, mut foreign, other_prefixes }| {
                 let (users, events, seed) = (shop.users, dataset.catalogue.events.len() as u64, shop.seed);
                 let there = if skipped == 0 { String::new() } else { format!(", {} already existed", count(skipped as u64)) };
                 let content = match dataset.spec.listing() {
@@ -220,10 +232,11 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
                 let json = json!({
                     "prefix": prefix, "written": written, "already_existed": skipped, "users": users, "events": events, "seed": seed,
                 });
-                if let Some(foreign) = foreign.as_mut().filter(|foreign| foreign.count > 0) {
+                // The command would also delete the runs that have longer prefixes.
+                if let Some(foreign) = foreign.as_mut().filter(|foreign| foreign.count > 0 && other_prefixes.is_empty()) {
                     foreign.delete_command = Some(dataset::delete_command(&connection.etcdctl(), &keys));
                 }
-                Done { sentence, json, foreign }
+                Done { sentence, json, foreign }.beside(&other_prefixes)
             })
         }
         Command::Verify { shop, .. } => {
@@ -236,24 +249,71 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
                 Done { sentence, json, foreign: None }
             })
         }
-        Command::Clean { quota, .. } => {
+        Command::Clean { quota, yes, .. } => {
             let target = connect().await?;
-            let account = open_account(&target.clients, quota.bytes, Plan::Finish).await;
+            let account = open_account(&target.clients, quota, Plan::Finish).await?;
             account.pay_for(&target.sink);
             let mut clean_up = CleanUp::new(&keys, &target);
-            let outcome = clean_up.remove_all(reporter("Removing")).await;
+            let outcome = remove(&mut clean_up, *yes).await;
             let removed = clean_up.removed;
             let sentence = format!("Removed {removed} under {prefix}.");
-            if outcome.is_err() && removed != Removed::default() {
+            let is_complete = matches!(outcome, Ok(Ok(())));
+            if !is_complete && removed != Removed::default() {
                 note(printable::text(&sentence));
             }
-            if outcome.is_ok() && count_leases(&target.clients, prefix, target.timeout).await.is_none() {
+            if is_complete && count_leases(&target.clients, prefix, target.timeout).await.is_none() {
                 note("ticketcd: the cluster did not list its leases for this user, so a lease without a key may remain until it expires");
             }
             let json = json!({ "prefix": prefix, "removed": removed.keys, "revoked": removed.leases });
-            outcome.map(|()| Done { sentence, json, foreign: clean_up.foreign_keys(Some(&connection.etcdctl())) })
+            let done = Done { sentence, json, foreign: clean_up.foreign_keys(Some(&connection.etcdctl())) };
+            outcome?.map(|()| done.beside(&clean_up.other_prefixes()))
         }
     })
+}
+
+/// Removes what a marker shows to be ours, and asks about the rest unless the user has already confirmed it.
+async fn remove(clean_up: &mut CleanUp<'_>, is_confirmed: bool) -> Result<Result<(), DatasetError>, Failure> {
+    if !is_confirmed {
+        let doubt = match clean_up.remove_all(reporter("Removing")).await {
+            Ok(()) if clean_up.unproven().count > 0 => describe_unproven(clean_up),
+            Err(DatasetError::MayBeRunning { .. }) => {
+                "The run under this prefix has not recorded its end, and this store has no leases that could show whether it is still \
+                 going on."
+                    .to_owned()
+            }
+            outcome => return Ok(outcome),
+        };
+        note_wrapped(&doubt);
+        if !blocking(ask_to_remove).await?? {
+            return Err(Failure::usage("these keys were not removed. If you are sure that nobody needs them, pass --yes"));
+        }
+    }
+    clean_up.confirm();
+    Ok(clean_up.remove_all(reporter("Removing")).await)
+}
+
+fn describe_unproven(clean_up: &CleanUp<'_>) -> String {
+    let unproven = clean_up.unproven();
+    let more = if unproven.count > unproven.examples.len() as u64 { ", …" } else { "" };
+    let others = clean_up.foreign_keys(None).map_or(0, |foreign| foreign.count).saturating_sub(unproven.count);
+    let origin = if others > 0 {
+        format!("The prefix also has {} that ticketcd did not write, so the likeness may be a coincidence.", counted(others, "key"))
+    } else {
+        "An earlier version of ticketcd may have written them, or another application.".to_owned()
+    };
+    let keys = counted(unproven.count, "key");
+    format!("Found {keys} with ticketcd's names and values, but without a marker: {}{more}. {origin}", unproven.examples.join(", "))
+}
+
+/// Asks on a terminal; elsewhere nobody can answer.
+fn ask_to_remove() -> Result<bool, Failure> {
+    if !std::io::stdin().is_terminal() {
+        return Ok(false);
+    }
+    note("Remove these keys? [y/N]");
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).map_err(cannot(Failure::NotCarriedOut, "read the answer"))?;
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
 /// Rejects a dataset that would take a member too close to its quota, counting the tombstones that removing it will add.

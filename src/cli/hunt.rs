@@ -57,7 +57,7 @@ pub(super) struct Args {
     /// etcd version, or the path of an etcd binary
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
     etcd: Option<String>,
-    /// Output directory. If it contains an earlier hunt, that hunt is resumed [default: reports/hunt-SEED-VERSION]
+    /// Output directory. It must be new or empty, or contain the same hunt, which is then resumed [default: reports/hunt-SEED-VERSION]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
     /// Do not fail on a known etcd bug, such as etcd#22294. You can pass any of the values below, or any bug that `canary` lists

@@ -77,19 +77,34 @@ pub(super) fn man(args: &Pages) -> Result<Exit, Failure> {
     let Some(directory) = &args.directory else {
         return print(&String::from_utf8_lossy(&page(&command).map_err(cannot(Failure::Internal, "make the manual page"))?));
     };
-    let pages = write(&command, directory).map_err(cannot(Failure::NotCarriedOut, format!("write to {}", directory.display())))?;
-    print(&format!("{pages} manual pages in {}\n", directory.display()))
+    let pages = pages(&command, directory).map_err(cannot(Failure::Internal, "make the manual pages"))?;
+    if let Some((path, _)) = pages.iter().find(|(path, page)| !may_replace(path, page)) {
+        let path = path.display();
+        return Err(Failure::Usage(format!(
+            "ticketcd did not write {path}, so no page was written; move it away, or pass another directory"
+        )));
+    }
+    let written = fs::create_dir_all(directory).and_then(|()| pages.iter().try_for_each(|(path, page)| fs::write(path, page)));
+    written.map_err(cannot(Failure::NotCarriedOut, format!("write to {}", directory.display())))?;
+    print(&format!("{} manual pages in {}\n", pages.len(), directory.display()))
 }
 
-/// Writes the page of a command and of every command below it; returns how many.
-fn write(command: &Command, directory: &Path) -> io::Result<usize> {
-    fs::create_dir_all(directory)?;
-    let mut pages = 1;
+/// The file and the content of the page of a command, and of every command below it.
+fn pages(command: &Command, directory: &Path) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
+    let mut all = vec![(directory.join(Man::new(command.clone()).get_filename()), page(command)?)];
     for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
-        pages += write(below, directory)?;
+        all.extend(pages(below, directory)?);
     }
-    fs::write(directory.join(Man::new(command.clone()).get_filename()), page(command)?)?;
-    Ok(pages)
+    Ok(all)
+}
+
+/// Whether the file is missing, or is this page from any release: all of them begin alike, up to the command's name in the title.
+fn may_replace(path: &Path, page: &[u8]) -> bool {
+    let head = |page: &[u8]| Some(String::from_utf8_lossy(page).split_once(" 1 ")?.0.to_owned());
+    match path.symlink_metadata() {
+        Ok(metadata) => metadata.is_file() && fs::read(path).ok().and_then(|old| head(&old)).is_some_and(|old| Some(old) == head(page)),
+        Err(_) => true,
+    }
 }
 
 fn page(command: &Command) -> io::Result<Vec<u8>> {

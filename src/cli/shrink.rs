@@ -1,6 +1,8 @@
 //! `ticketcd shrink`: the shortest scenario that still shows a violation.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -74,7 +76,8 @@ pub(super) async fn shorten(
         Some(kind) => refused(format!("the run has no violation of the kind {kind}")),
         None => refused("the run has no violation to shrink".to_owned()),
     })?;
-    let (what, path) = (name_of(&wanted), directory.join(format!("shrunk-{}.toml", wanted.kind)));
+    let what = name_of(&wanted);
+    let stem = format!("shrunk-{}", wanted.kind);
     let runs = tempfile::TempDir::with_prefix_in("shrinking-", directory).map_err(cannot_write(directory))?;
     let shrinking = Shrinking { wanted, seed, jobs, directory: runs.path().to_owned(), until, interrupted: interrupted.clone() };
 
@@ -89,7 +92,7 @@ pub(super) async fn shorten(
     }
     note(how_often(&first));
     let shortest = shrinking.shrink(first, |shorter| note(format_args!("still shown by {}", size(shorter)))).await?;
-    std::fs::write(&path, shortest.scenario.to_short_toml()).map_err(cannot_write(&path))?;
+    let path = save(directory, &stem, &shortest.scenario.to_short_toml()).map_err(cannot_write(directory))?;
     let known = match shortest.shown.iter().filter_map(Found::bug).find_map(KnownBug::named) {
         Some(bug) => format!("It resembles {}: {}.", bug.name, bug.title),
         None => format!("It resembles no bug that etcd {} is known to have.", printable::text(&result.etcd.version)),
@@ -97,6 +100,18 @@ pub(super) async fn shorten(
     let path = path.display().to_string();
     print(&format!("{}.\n{known}\nrun it: ticketcd run {} --seed {seed}\n", how_often(&shortest), printable::shell::word(&path)))?;
     Ok(Some(shortest))
+}
+
+/// Writes `STEM.toml`, or `STEM-2.toml` and so on. The user may have edited the result of an earlier attempt, so no file is replaced.
+fn save(directory: &Path, stem: &str, scenario: &str) -> io::Result<PathBuf> {
+    for number in 1..=u16::MAX {
+        let path = directory.join(if number == 1 { format!("{stem}.toml") } else { format!("{stem}-{number}.toml") });
+        match File::create_new(&path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            created => return created?.write_all(scenario.as_bytes()).map(|()| path),
+        }
+    }
+    Err(ErrorKind::AlreadyExists.into())
 }
 
 fn name_of(found: &Found) -> String {
@@ -117,4 +132,18 @@ fn size(scenario: &Scenario) -> String {
     };
     let (members, buyers) = (counted(scenario.cluster.members.into(), "member"), counted(scenario.load.buyers.into(), "buyer"));
     format!("{members}, {buyers}, {} of load and {faults}", scenario.load.duration)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_result_is_not_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let first = save(directory.path(), "shrunk-oversell", "edited").unwrap();
+        let second = save(directory.path(), "shrunk-oversell", "new").unwrap();
+        assert!(first.ends_with("shrunk-oversell.toml") && second.ends_with("shrunk-oversell-2.toml"));
+        assert_eq!([first, second].map(|path| std::fs::read_to_string(path).unwrap()), ["edited", "new"]);
+    }
 }

@@ -3,7 +3,7 @@
 //! The first line identifies the hunt. A line counts once its line break is written: a process that dies while it writes
 //! leaves a part of a line, which is removed when the hunt is resumed, and its run is run again.
 
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
@@ -78,10 +78,16 @@ impl Ledger {
     /// Opens the ledger in a directory, or begins one, and returns the runs that are finished.
     ///
     /// # Errors
-    /// When it is in use, of another hunt, or cannot be read or written.
+    /// When it is in use, of another hunt, or cannot be read or written. Also when the directory has other files and no ledger: a hunt
+    /// removes the directories of its runs, so it needs a directory of its own.
     pub fn open(directory: &Path, hunt_id: &HuntId) -> Result<(Self, Vec<Record>), RunError> {
         let path = directory.join(FILE_NAME);
         let failed = |error| failed(&path, &error);
+        let has_other_files = fs::read_dir(directory).map_err(failed)?.flatten().any(|entry| entry.file_name() != FILE_NAME);
+        let no_hunt = || RunError::Refused(format!("{} is not empty, and contains no hunt to resume; {REMEDY}", directory.display()));
+        if has_other_files && !path.exists() {
+            return Err(no_hunt());
+        }
         let mut file = OpenOptions::new().read(true).append(true).create(true).open(&path).map_err(failed)?;
         let in_use = format!("another hunt is running in {}; wait until it ends, or {REMEDY}", directory.display());
         file.try_lock().map_err(|error| match error {
@@ -91,14 +97,20 @@ impl Ledger {
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(failed)?;
         let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |position| position + 1);
-        bytes.truncate(whole);
-        file.set_len(whole as u64).map_err(failed)?;
-        let mut ledger = Self { path, file };
-        if bytes.is_empty() {
+        let mut ledger = Self { path: path.clone(), file };
+        if whole == 0 {
+            // Only a hunt that died while it wrote its first line leaves no whole line.
+            let first_line = serde_json::to_vec(hunt_id).map_err(|error| failed(error.into()))?;
+            if has_other_files || !first_line.starts_with(&bytes) {
+                return Err(no_hunt());
+            }
+            ledger.file.set_len(0).map_err(failed)?;
             ledger.append(hunt_id)?;
             return Ok((ledger, Vec::new()));
         }
-        let records = ledger.read(&bytes, hunt_id)?;
+        // The file is changed only once it has proved to be this hunt's ledger.
+        let records = ledger.read(&bytes[..whole], hunt_id)?;
+        ledger.file.set_len(whole as u64).map_err(failed)?;
         Ok((ledger, records))
     }
 
@@ -134,8 +146,6 @@ impl Ledger {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::super::generate::generate;
     use super::*;
 

@@ -228,8 +228,7 @@ impl<Show: FnMut(&Record) -> ControlFlow<()>> Suite for Hunting<'_, Show> {
         let run = hunt.choose()?;
         let generated = hunt.options.generate(run)?;
         let directory = hunt.directory_of(run);
-        // Left by a hunt that was killed in the middle of this run.
-        remove(&directory)?;
+        remove_unfinished(&directory, &generated)?;
         hunt.started.insert(run);
         hunt.candidates.remove(&run);
         hunt.steering.started(&allowed_by(&generated));
@@ -267,6 +266,18 @@ fn unwritable(directory: &Path) -> impl Fn(io::Error) -> RunError {
 /// The name of a run's directory.
 fn name_of(run: u32) -> String {
     format!("run-{run}")
+}
+
+/// Removes what a hunt left when it was killed in the middle of this run. The seed in `run.json` shows that the directory is that run's.
+fn remove_unfinished(directory: &Path, generated: &GeneratedScenario) -> Result<(), RunError> {
+    let is_unused = match std::fs::read_dir(directory) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    };
+    if is_unused || RunDir::new(directory).read_info().is_ok_and(|info| info.seed == generated.seed) {
+        return remove(directory);
+    }
+    Err(RunError::Refused(format!("{} is in the way, and nothing shows that this hunt wrote it; move it away", directory.display())))
 }
 
 /// Removes a run's directory, if there is one.

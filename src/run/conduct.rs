@@ -112,8 +112,14 @@ async fn run_on_testbed(
     let drivers = start_drivers(setup, links.queues, sink).await?;
     let context = start_testbed(setup, control, sink.clone(), drivers, links.stop).await?;
     let mut guarding = visit.protect(&context).await?;
+    let phases = async {
+        if let Some(guard) = &setup.guard {
+            guard.claim_prefix(&context).await?;
+        }
+        run_phases(&context, links.outcomes).await
+    };
     let mut outcome = tokio::select! {
-        outcome = run_phases(&context, links.outcomes) => outcome,
+        outcome = phases => outcome,
         // Nothing brings that member back, so no drain or audit would succeed.
         (member, container) = context.testbed.await_removed_container() => Err(setup.site.explain_removal(member, container)),
     };

@@ -199,7 +199,7 @@ async fn members_that_are_reached_through_a_balancer_only_are_judged_by_what_one
     let cluster = Cluster::start(3, &[format!("--advertise-client-urls={door}")]).await;
     let balancer = Balancer::start((0..3).map(|member| cluster.url(member)).collect()).await;
     cluster
-        .run_until(SHORT_SALE, &["run", "small.toml", "--seed", "1", "--out", "behind"], &balancer.url)
+        .run_until(SHORT_SALE, &["run", "small.toml", "--seed", "1", "--quota", "2GiB", "--out", "behind"], &balancer.url)
         .await
         .expect_code(0)
         .expect_unwrapped("cannot be reached one by one");
@@ -280,7 +280,7 @@ async fn a_quota_can_be_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hidden_quota_is_kept_when_it_is_named_and_invalidates_the_run_when_it_is_reached() {
+async fn a_hidden_quota_has_to_be_named_and_a_wrong_one_invalidates_the_run() {
     let etcd = newest_of_line(5);
     let directory = tempfile::tempdir().unwrap();
     let mut options = local_options(directory.path(), 1);
@@ -289,7 +289,11 @@ async fn a_hidden_quota_is_kept_when_it_is_named_and_invalidates_the_run_when_it
     options.cluster.flags = vec!["--listen-client-http-urls=unix://pages:1".to_owned(), format!("--quota-backend-bytes={}", 32 << 20)];
     let cluster = Cluster { testbed: local::start(options, Sink::discarding()).await.unwrap(), directory };
     let url = cluster.url(0);
-    eventually("it has a leader", async || cluster.run(&["run", "kv", "--dry-run"], &url).await.code == Some(0)).await;
+    eventually("it has a leader", async || cluster.run(&["run", "kv", "--quota", "16MiB", "--dry-run"], &url).await.code == Some(0)).await;
+    for command in [&["run", "kv"][..], &["dataset", "load"], &["dataset", "clean"]] {
+        cluster.run(command, &url).await.expect_code(64).expect_unwrapped("does not report its quota. Nothing was changed");
+    }
+    assert_eq!(cluster.keys().await, [""; 0]);
     let large = "name = \"large\"\n[load]\nbuyers = 8\narrivals.closed = { think = \"50ms\" }\nwarm_up = \"100ms\"\nduration = \"200s\"\nworkload.kv = { put = 1, val_size = 30000, key_space_size = 20 }\n";
     fs::write(cluster.directory.path().join("large.toml"), large).unwrap();
 
@@ -300,8 +304,8 @@ async fn a_hidden_quota_is_kept_when_it_is_named_and_invalidates_the_run_when_it
     );
     cluster.put("others").await;
 
-    let output = cluster.run(&["run", "large.toml", "--out", "hidden"], &url).await;
-    output.expect_code(4).expect_unwrapped("pass it with --quota").expect_unwrapped("etcdctl alarm disarm");
+    let output = cluster.run(&["run", "large.toml", "--quota", "2GiB", "--out", "hidden"], &url).await;
+    output.expect_code(4).expect_unwrapped("etcdctl alarm disarm");
     assert!(cluster.result("hidden")["load"]["seconds"].as_f64().unwrap() < 190.0, "{output}");
     assert_eq!(cluster.keys().await, ["others=theirs"]);
     cluster.testbed.stop().await;

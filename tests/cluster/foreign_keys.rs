@@ -10,9 +10,10 @@ use nix::unistd::Pid;
 use serde_json::json;
 use ticketcd::scenario::types;
 use ticketcd_client::etcd::Security;
-use ticketcd_client::record::Sink;
+use ticketcd_client::record::{LeaseTag, Sink};
 use ticketcd_model::Keyspace;
 use ticketcd_shop::dataset::{Dataset, DatasetError, RETRY_TIMEOUT, Target, clean};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::member::{Member, TIMEOUT};
@@ -205,7 +206,10 @@ async fn every_strategy_is_cleaned_up_completely() {
     // Once another client has overwritten a key of the script, the key is that client's.
     let (taken_over, _) = cluster.read("ticketcd/5/visit/").await.pop_first().unwrap();
     cluster.put_foreign(&taken_over, "theirs", 0).await;
-    cluster.dataset(&["clean"], "ticketcd/").await.expect_code(0);
+    let clean = |number| cluster.command(&["dataset", "clean"], &format!("ticketcd/{number}/")).run_async();
+    for output in (0..strategies.len()).map(clean).collect::<JoinSet<_>>().join_all().await {
+        output.expect_code(0);
+    }
     cluster.expect_only_foreign_keys().await;
     assert!(cluster.client.leases().await.unwrap().leases().is_empty());
 }
@@ -225,7 +229,10 @@ async fn an_interrupted_clean_up_can_be_finished() {
     // Earlier releases removed the keys in their order, including the marker.
     cluster.dataset(&load, "shop/").await.expect_code(0);
     cluster.client.clone().delete("shop/", Some(DeleteOptions::new().with_range("shop/n"))).await.unwrap();
-    cluster.dataset(&["clean"], "shop/").await.expect_code(0);
+    let left = cluster.read("").await;
+    cluster.dataset(&["clean"], "shop/").await.expect_code(64).expect_unwrapped("pass --yes");
+    assert_eq!(cluster.read("").await, left);
+    cluster.dataset(&["clean", "--yes"], "shop/").await.expect_code(0);
     cluster.expect_only_foreign_keys().await;
 }
 
@@ -257,18 +264,68 @@ async fn a_member_that_rejects_large_transactions_is_cleaned_too() {
         cluster.put_foreign("p/20x", "theirs", 0).await;
         let filler = async || cluster.client.clone().put("filler", vec![0; filler_bytes], None).await;
         eventually("the database is full", async || filler_bytes == 0 || filler().await.is_err()).await;
-        cluster.command(&["dataset", "clean"], "p/").run_within(Duration::from_secs(60)).await.expect_code(0);
+        cluster.command(&["dataset", "clean", "--yes"], "p/").run_within(Duration::from_secs(60)).await.expect_code(0);
         assert_eq!(cluster.read("p/").await, cluster.foreign, "{flag}");
     }
 }
 
+/// About one in a thousand random codes of eight letters looks like a value of the `kv` workload, as `Bk3x9gAC` does.
 #[tokio::test]
-async fn a_table_of_short_codes_keeps_those_that_look_like_ours() {
+async fn a_key_that_looks_like_ours_stays_unless_a_marker_vouches_for_it() {
     let mut cluster = Cluster::start().await;
-    for (number, code) in ["x7Kq2mPz", "Bk3x9gAC", "9fTw4LbQ"].into_iter().enumerate() {
-        cluster.put_foreign(&format!("/otp/{number}"), code, 0).await;
+    cluster.put_foreign("otp/00000001", "Bk3x9gAC", 0).await;
+    cluster.put_foreign("otp/00000002", "x7Kq2mPz", 0).await;
+    let refused = cluster.dataset(&["clean"], "otp/").await;
+    refused.expect_code(64).expect_unwrapped("without a marker: otp/00000001. The prefix also has 1 key that ticketcd did not write");
+    cluster.dataset(&["load", "--force", "--users", "2", "--events", "1"], "otp/").await.expect_code(0);
+    cluster.dataset(&["clean"], "otp/").await.expect_code(64);
+    cluster.expect_only_foreign_keys().await;
+
+    // The marker of a run that has ended says nothing about later keys.
+    let kept = cluster.start_run("kept/", &[LEASES, "cluster.external.keep_data=true"], "lease/").await;
+    end(kept, Signal::SIGINT).await.expect_unwrapped("as you asked");
+    cluster.put_foreign("kept/00000001", "Bk3x9gAC", 0).await;
+    cluster.dataset(&["clean"], "kept/").await.expect_code(64).expect_unwrapped("Found 1 key");
+    cluster.expect_only_foreign_keys().await;
+}
+
+#[tokio::test]
+async fn a_running_run_is_left_alone_even_after_it_has_lost_its_lease() {
+    let mut cluster = Cluster::start().await;
+    let run = cluster.start_run("ticketcd/live/", &["dataset={users=20,events=3}"], "purchase:").await;
+    let small_shop = ["load", "--force", "--users", "2", "--events", "1"];
+    for (arguments, prefix) in [(&small_shop[..], "ticketcd/"), (&["clean", "--yes"], "ticketcd/"), (&["clean"], "ticketcd")] {
+        let output = cluster.dataset(arguments, prefix).await;
+        output.expect_code(0).expect_unwrapped("a longer prefix (ticketcd/live/), and left them alone");
+        assert!(!output.text().contains("Not ours"), "{output}");
+        if arguments == small_shop {
+            cluster.dataset(&["verify", "--users", "2", "--events", "1"], prefix).await.expect_code(0);
+        }
     }
-    cluster.client.put("/benchmark/00000001", "AAAAA___", None).await.unwrap();
-    cluster.dataset(&["clean"], "/").await.expect_code(0);
+    // As if it had expired during a fault.
+    cluster.client.lease_revoke(LeaseTag::of_prefix(b"ticketcd/live/").heartbeat_lease()).await.unwrap();
+    let refusals = tokio::join!(cluster.dataset(&["clean", "--yes"], "ticketcd/live/"), cluster.dataset(&small_shop, "ticketcd/live/"));
+    for refused in <[Output; 2]>::from(refusals) {
+        refused.expect_code(6).expect_unwrapped("a run is using the prefix");
+    }
+    end(run, Signal::SIGINT).await.expect_unwrapped("No key or lease of this run is left.");
+    let result = read_json(&cluster.member.directory().join("runs/ticketcd/live/result.json"));
+    assert!(result["checks"].as_array().unwrap().iter().all(|check| check["anomalies"] == json!([])), "{}", result["checks"]);
+    cluster.expect_only_foreign_keys().await;
+    assert!(cluster.client.leases().await.unwrap().leases().is_empty());
+}
+
+/// `ci-1` followed by `200000003` is also a name that the first run could have written.
+#[tokio::test]
+async fn a_run_leaves_the_keys_of_a_run_with_a_longer_prefix() {
+    let cluster = Cluster::start().await;
+    let first = cluster.start_run("ci-1", &["load.workload.kv={put=1,key_space_size=5}"], "0").await;
+    // Its marker comes a page after its first keys.
+    let second = ["load.workload.kv={put=0,range=1,key_space_size=1500}", "cluster.external.keep_data=true"];
+    end(cluster.start_run("ci-12", &second, "00001499").await, Signal::SIGINT).await;
+    let kept = cluster.read("ci-12").await;
+    end(first, Signal::SIGINT).await;
+    assert_eq!(cluster.read("").await, kept);
+    cluster.dataset(&["clean"], "ci-12").await.expect_code(0);
     cluster.expect_only_foreign_keys().await;
 }

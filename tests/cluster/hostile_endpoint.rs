@@ -14,15 +14,15 @@ use server::{EVERY, Endpoint, Wrong};
 
 use crate::support::{Output, ticketcd};
 
-/// Every command that takes `--endpoints`.
+/// Every command that takes `--endpoints`. The endpoint reports no quota, and has no marker.
 const COMMANDS: [&[&str]; 7] = [
     &["query", "purchases", "ann"],
     &["query", "revenue"],
     &["query", "search"],
-    &["buy", "e1", "--buyer", "ann", "pink=1"],
-    &["dataset", "load", "--users", "5", "--events", "2"],
+    &["buy", "e1", "--buyer", "ann", "pink=1", "--quota", "2GiB"],
+    &["dataset", "load", "--users", "5", "--events", "2", "--quota", "2GiB"],
     &["dataset", "verify", "--users", "5", "--events", "2"],
-    &["dataset", "clean"],
+    &["dataset", "clean", "--yes", "--quota", "2GiB"],
 ];
 
 /// What the tests allow a command that gets no complete response.
@@ -79,7 +79,7 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
         (Wrong::NegativeCount, _) => (6, "its number of keys contradicts the keys"),
         // All responses are of one cluster: with a single endpoint there is no other to compare it with.
         (Wrong::OtherCluster, ["query" | "buy", ..]) => (0, ""),
-        (Wrong::OtherCluster, ["dataset", "clean"]) => (6, "it still has a key whose deletion was acknowledged"),
+        (Wrong::OtherCluster, ["dataset", "clean", ..]) => (6, "it still has a key whose deletion was acknowledged"),
         (Wrong::OtherCluster, ["dataset", "load", ..]) => (6, "not written by this program"),
         (Wrong::OtherCluster, _) => (1, ""),
         (Wrong::OldRevision, _) => (6, "its revision contradicts the request or the keys"),

@@ -100,6 +100,7 @@ mod support;
 mod terminal;
 mod testbed;
 mod tokens;
+mod users_files;
 mod varied_sale;
 mod vary;
 mod verify;

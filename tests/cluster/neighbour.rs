@@ -338,17 +338,17 @@ async fn what_a_killed_run_leaves_is_removed_by_the_command_that_heal_gives() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_ctrl_c_names_the_command_and_the_default_prefix_covers_the_run() {
+async fn a_second_ctrl_c_names_the_command_and_the_default_prefix_spares_the_run() {
     let cluster = Neighbourhood::start().await;
     let run = cluster.start_granting(&[]).await;
     // Two different signals cannot be merged into one.
     signal(&run, Signal::SIGINT);
     signal(&run, Signal::SIGTERM);
-    finish(run)
-        .await
-        .expect_code(130)
-        .expect_stderr("may still be in the cluster. Remove them with:\n  ticketcd dataset clean --prefix ticketcd/r");
-    cluster.command(&["dataset", "clean"]).run_within(PATIENCE).await.expect_code(0);
+    let output = finish(run).await;
+    output.expect_code(130).expect_stderr("may still be in the cluster. Remove them with:\n  ticketcd dataset clean --prefix ticketcd/r");
+    let spared = cluster.command(&["dataset", "clean"]).run_within(PATIENCE).await;
+    spared.expect_code(0).expect_unwrapped("Removed 0 keys").expect_unwrapped("a longer prefix (ticketcd/r");
+    cluster.follow_advice(&output).await.expect_code(0);
     assert_eq!(cluster.remains().await, (0, 0));
 }
 
@@ -358,12 +358,12 @@ async fn kept_keys_are_reported_and_stay_until_there_is_room_to_remove_them() {
     let run = cluster.run(Until::Operations(100), &["load.workload.kv={put=0,range=1,key_size=1000,key_space_size=2000}", "load.buyers=2"]);
     let output = run.arg("--keep-data").run_within(PATIENCE).await;
     assert_eq!(cluster.result()["impact"]["keys_left"], cluster.keys_of_runs().await);
-    output.expect_code(0).expect_unwrapped("Left 2,001 keys in the cluster, as you asked.");
+    output.expect_code(0).expect_unwrapped("Left 2,002 keys in the cluster, as you asked.");
 
     // Removing all of them would take more than 2 MiB.
     cluster.fill().await;
     cluster.follow_advice(&output).await.expect_code(6).expect_unwrapped("further deletions could raise the NOSPACE alarm");
-    assert!((1..2_001).contains(&cluster.keys_of_runs().await));
+    assert!((1..2_002).contains(&cluster.keys_of_runs().await));
     cluster.command(&["dataset", "load", "--prefix", "shop/"]).run_async().await.expect_code(64).expect_unwrapped("has room for only");
     cluster.command(&["run", "kv"]).run_async().await.expect_code(64).expect_unwrapped("a run stays below 90% of the quota");
 
@@ -383,7 +383,7 @@ async fn a_clean_up_keeps_to_the_quota_when_the_metrics_are_slow_and_then_fail()
         cluster.client.put(format!("ticketcd/{number:01000}"), "AAAAA___", None).await.unwrap();
     }
     cluster.fill().await;
-    let clean = ticketcd(&["dataset", "clean", "--endpoints", &cluster.with_failing_metrics().to_string()]);
+    let clean = ticketcd(&["dataset", "clean", "--yes", "--endpoints", &cluster.with_failing_metrics().to_string()]);
     let output = cluster.at_home(clean).run_within(PATIENCE).await;
     output.expect_code(6).expect_unwrapped("further deletions could raise the NOSPACE alarm");
     assert!((1..2_000).contains(&cluster.remains().await.0));

@@ -72,5 +72,6 @@ async fn rights_on_the_shop_are_enough_for_the_shop() {
             "{user:?}: {output}"
         );
     }
-    run(&member, "shop", &["dataset", "clean"]).await.expect_code(0).expect_text("Removed");
+    // Recent releases do not list the members for this user, so their quotas are unknown.
+    run(&member, "shop", &["dataset", "clean", "--quota", "2GiB"]).await.expect_code(0).expect_text("Removed");
 }

@@ -42,7 +42,8 @@ async fn a_fault_that_would_cost_the_quorum_is_refused_unless_its_target_says_so
     }
     assert_eq!(cluster.read("hooks.log"), "");
     assert!(!cluster.path("run").exists());
-    let output = cluster.run(&[&PAUSE_FOLLOWER.replace("follower", "majority")]).arg("--dry-run").run_within(PATIENCE).await;
+    let output =
+        cluster.run(&[&PAUSE_FOLLOWER.replace("follower", "majority")]).args(&["--dry-run", "--quota", "2GiB"]).run_within(PATIENCE).await;
     output.expect_code(0).expect_unwrapped("which stops the cluster");
     cluster.testbed.stop().await;
 }
@@ -55,7 +56,7 @@ async fn every_member_that_was_left_out_is_named_under_the_verdict() {
         because: "a scenario with a fault cannot have a total, and this fault is skipped, so it cannot end the load",
     };
     let run = cluster.run(&[PAUSE_FOLLOWER, "load.operations_min=50"]).until(end);
-    let output = run.arg("--skip-unavailable-faults").run_within(PATIENCE).await;
+    let output = run.args(&["--skip-unavailable-faults", "--quota", "2GiB"]).run_within(PATIENCE).await;
     output.expect_code(0).expect_unwrapped("The run skipped the pause fault, because it would cost the quorum");
     assert_eq!(cluster.read("hooks.log"), "");
     for file in ["run/run.json", "run/result.json"] {

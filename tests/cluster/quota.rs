@@ -234,12 +234,16 @@ async fn ctrl_c_ends_a_dataset_load_that_is_waiting_for_a_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_command_says_beforehand_which_member_it_cannot_protect() {
+async fn a_member_that_is_down_stops_a_command_until_its_quota_is_named() {
     let mut cluster = Cluster::start(256).await;
     cluster.add(256).await;
     cluster.nodes[1].member.kill();
     for command in [&["dataset", "load", "--users", "2", "--events", "1"][..], &["dataset", "clean"], &["run", "kv", "--dry-run"]] {
-        let output = cluster.command(command).run_within(PATIENCE).await;
+        let revision = cluster.revision().await;
+        let refused = cluster.command(command).run_within(PATIENCE).await;
+        refused.expect_code(64).expect_unwrapped("the database quota is unknown, because node-2 cannot be reached");
+        assert_eq!(cluster.revision().await, revision);
+        let output = cluster.command(command).args(&["--quota", "256MiB"]).run_within(PATIENCE).await;
         output.expect_code(0).expect_unwrapped("ticketcd cannot protect node-2 from NOSPACE");
         assert!(!output.unwrapped().contains("cannot protect node-1"), "{output}");
         assert_eq!(cluster.keys_of_ticketcd().await > 0, command[1] == "load");

@@ -2,9 +2,10 @@
 //! with late lease expiry, or with anything that outlasts the run.
 //!
 //! The guard works from the [`Footprint`] that the workload and each step declare. It describes them before the run (`description`),
-//! rejects a run that does not fit, slows down a load that leaves leases behind (`leases`), stops one that runs out of room (`space`), and
+//! rejects a run that does not fit, marks its prefix (`claim`), slows down a load that leaves leases behind (`leases`), stops one that runs out of room (`space`), and
 //! reports what remains (`clean_up`). The seeding, the load and the clean-up draw on the guard's [`Account`].
 
+mod claim;
 mod clean_up;
 mod description;
 mod leases;
@@ -61,13 +62,14 @@ pub(super) struct Guard {
     lease_limit: OnceLock<u32>,
     load_over: CancellationToken,
     stopped: OnceLock<LoadStopped>,
+    tenure: Mutex<claim::Tenure>,
 }
 
 impl Guard {
     /// The guard of a run; `None` if the run starts a cluster for itself. Nothing is changed in the cluster.
     ///
     /// # Errors
-    /// When the cluster has no room for the run.
+    /// When the cluster has no room for the run, or its quota is unknown.
     pub(super) async fn admit(run: &PlannedRun, prepared: &Prepared, keys: &Keyspace) -> Result<Option<Self>, RunError> {
         if prepared.found().is_empty() {
             return Ok(None);
@@ -77,6 +79,7 @@ impl Guard {
         let load = load.map_err(|error| RunError::Refused(error.to_string()))?;
         let named_quota = prepared.external().and_then(External::quota_bytes);
         let account = Account::open(&prepared.existing_clients().await?, named_quota, Plan::Load { clean_up_bytes: 0 }).await;
+        account.require_quota().map_err(|error| RunError::Refused(error.to_string()))?;
         account.wallet().expect_operations_of(load.space.bytes.per_operation);
         // A step without a footprint is not available on an existing cluster.
         let faults = run.plan.faults.iter().filter_map(|fault| Some((fault.inject.name(), fault.inject.facts().footprint?)));
@@ -97,6 +100,7 @@ impl Guard {
             lease_limit: OnceLock::new(),
             load_over: CancellationToken::new(),
             stopped: OnceLock::new(),
+            tenure: Mutex::default(),
         };
         guard.check_space().map(|()| Some(guard))
     }

@@ -13,7 +13,7 @@ use super::cluster::{Cluster, ask};
 use super::credentials::{RESTRICTED_USER, ROOT};
 use super::job::{Job, is_in_use};
 use super::neighbour::Neighbour;
-use super::plan::{Command, Ending, Login, Moment, Plan, Prefix, Run};
+use super::plan::{Command, Ending, Login, Moment, Plan, Prefix, Run, Trouble};
 use super::scenario;
 use crate::support::agreement::assert_run_agrees;
 
@@ -184,6 +184,11 @@ impl Visit {
         let mut text = format!("ticketcd {words} --endpoints {}", self.cluster.endpoints());
         if self.plan.prefix != Prefix::Default {
             text.push_str(&format!(" --prefix {prefix}"));
+        }
+        let layout = &self.plan.layout;
+        let hides_a_member = layout.login == Login::Restricted || matches!(layout.trouble, Some(Trouble::Down { .. }));
+        if hides_a_member && !words.starts_with("query") {
+            text.push_str(&format!(" --quota {}MiB", layout.smallest_quota_bytes() >> 20));
         }
         if let Some(certificates) = &self.cluster.certificates {
             let user = if self.plan.layout.login == Login::Root { ROOT } else { RESTRICTED_USER };

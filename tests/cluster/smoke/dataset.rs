@@ -9,7 +9,7 @@ use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Keyspace;
-use ticketcd_shop::dataset::{Dataset, DatasetError, LoadOptions, RETRY_TIMEOUT, Target, clean, load, verify};
+use ticketcd_shop::dataset::{Claim, Dataset, DatasetError, LoadOptions, RETRY_TIMEOUT, Target, clean, load, verify};
 use tokio_util::sync::CancellationToken;
 
 use crate::member::{Member, TIMEOUT};
@@ -214,6 +214,8 @@ async fn a_clean_up_makes_etcd_count_each_key_only_a_few_times() {
     let member = Member::start(&["--max-txn-ops=2000"]).await;
     let (sink, mut events) = Sink::of_driver(DriverIndex { position: 0 }, Sink::discarding().clock());
     let target = Target { sink, ..target(&member).await };
+    let keys = Keyspace::new("p/");
+    let claim = Claim::stake(&keys, "r1", &target, false).await.unwrap();
     for batch in 0..KEYS / 2_000 {
         // These keys and values are those of the `kv` workload.
         let put =
@@ -221,7 +223,10 @@ async fn a_clean_up_makes_etcd_count_each_key_only_a_few_times() {
         let txn = Request::Txn(Txn { success: (0..2_000).map(put).collect(), ..Txn::default() });
         assert!(matches!(target.clients[0].call(&txn, TIMEOUT).await, CallOutcome::Ok(_)));
     }
-    assert_eq!(clean(&Keyspace::new("p/"), &target, |_| ()).await, Ok(KEYS));
+    let prefix = "p/".to_owned();
+    assert_eq!(Claim::stake(&keys, "r2", &target, false).await.err(), Some(DatasetError::Running { prefix }));
+    claim.mark_end(&target).await.unwrap();
+    assert_eq!(clean(&keys, &target, |_| ()).await, Ok(KEYS + 1), "the marker is removed too");
     assert!(everything(&target).await.is_empty());
     let mut counted = 0;
     while let Ok(event) = events.try_recv() {

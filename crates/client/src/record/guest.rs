@@ -29,6 +29,11 @@ impl LeaseTag {
         Self(u32::from_be_bytes([digest[0], digest[1], digest[2], digest[3]]) >> 2 | 1 << 30)
     }
 
+    /// The lease by which the run with this prefix shows that it is alive. Its process number is 127, which no driver has.
+    pub fn heartbeat_lease(self) -> i64 {
+        i64::from(self.0) << 32 | i64::from(u32::MAX)
+    }
+
     pub fn of_lease(id: i64) -> Self {
         Self((id.cast_unsigned() >> 32) as u32)
     }

@@ -73,7 +73,7 @@ pub(crate) enum Remark {
     SlowResponses { outlier: Outlier, operation: Timed, latency: Figure, excludes_outages: bool },
     DiskAboveAdvice { write: DiskWrite, limit_ms: f64, p99: Vec<(String, BucketBounds)> },
     DiskStall { members: Vec<String>, longest: BucketBounds },
-    DatabaseGrowth { member: String, growth: Growth, quota_mib: f64, seconds_left: f64 },
+    DatabaseGrowth { member: String, growth: Growth, quota_mib: f64, seconds_left: f64, measured_on: Option<String> },
 }
 
 impl Remark {
@@ -244,10 +244,22 @@ fn disk_stall(members: &[MemberResources]) -> Option<Remark> {
     Some(Remark::DiskStall { members, longest: buckets.into_iter().max_by(|one, other| one.above_ms.total_cmp(&other.above_ms))? })
 }
 
-/// All members store the same data, and the first to reach its quota stops the writes of the whole cluster.
+/// All members store the same data, and the first to reach its quota stops the writes of the whole cluster. A member that was down has no
+/// trend of its own, but it catches up with the others, so their growth counts against its quota.
 fn database_growth(members: &[MemberResources]) -> Option<Remark> {
     let growing = members.iter().filter_map(|member| Some((member, member.database_growth?, member.seconds_until_quota?)));
-    let (member, growth, seconds_left) =
-        growing.filter(|(member, _, left)| *left <= FORECAST_FACTOR * member.seconds).min_by(|one, other| one.2.total_cmp(&other.2))?;
-    Some(Remark::DatabaseGrowth { member: member.name.clone(), growth, quota_mib: member.quota_mib, seconds_left })
+    let (measured, growth, mut seconds_left) = growing.min_by(|one, other| one.2.total_cmp(&other.2))?;
+    let mut first_full = measured;
+    for member in members.iter().filter(|member| member.database_growth.is_none() && member.quota_mib > 0.0) {
+        let left = growth.seconds_until(member.quota_mib).unwrap_or(0.0);
+        if left < seconds_left {
+            first_full = member;
+            seconds_left = left;
+        }
+    }
+    if seconds_left > FORECAST_FACTOR * measured.seconds {
+        return None;
+    }
+    let measured_on = (first_full.name != measured.name).then(|| measured.name.clone());
+    Some(Remark::DatabaseGrowth { member: first_full.name.clone(), growth, quota_mib: first_full.quota_mib, seconds_left, measured_on })
 }

@@ -102,7 +102,7 @@ fn database(impact: &Impact, left_out: &[LeftOutMember]) -> Vec<Block> {
     let line = |text: String| Block::Labelled("Database", text);
     let mebibytes = |bytes: u64| size(bytes as f64 / MIB);
     let Some(after) = impact.database_bytes_after else {
-        return vec![line("No member reported its size after the run, so the growth is not known.".to_owned())];
+        return vec![line("Not every member reported its size after the run, so the growth is not known.".to_owned())];
     };
     if after <= impact.database_bytes_before {
         return vec![line(format!("The largest member's database has {}, and is no larger than before the run.", mebibytes(after)))];

@@ -39,8 +39,23 @@ pub fn index(directory: &Path) -> Result<String, ReportError> {
 }
 
 /// Writes the page into the directory. Two that write at once leave a whole page of one of them.
+///
+/// # Errors
+/// When the directory has an `index.html` that ticketcd did not write, as the reports of many other tools do. That file stays as it is.
 pub fn write_index(directory: &Path) -> Result<PathBuf, ReportError> {
-    write_html(directory.join(INDEX), &page(directory)?)
+    let path = directory.join(INDEX);
+    if path.symlink_metadata().is_ok() && !is_ours(directory) {
+        let error = io::Error::other("ticketcd did not write this page, and left it as it is. Move it away if you want an index here");
+        return Err(ReportError::File { path, error });
+    }
+    write_html(path, &page(directory)?)
+}
+
+/// Every release has put these words into the footer of its index, and into no other page.
+fn is_ours(directory: &Path) -> bool {
+    let Ok(page) = run_file::read(directory, INDEX, FILE_BYTES_MAX) else { return false };
+    let is_footer = |line: &str| line.contains("<p>Written by ticketcd ") && line.contains("<code>ticketcd compare</code>");
+    String::from_utf8_lossy(&page).lines().any(is_footer)
 }
 
 fn page(directory: &Path) -> Result<Page, ReportError> {

@@ -14,8 +14,10 @@ use ticketcd_history::{Blob, Revision};
 use ticketcd_model::Keyspace;
 
 use super::delete::{Deleter, Deletion, REMOVE};
-use super::ownership::{Owner, Ownership, Scope};
+use super::liveness;
+use super::ownership::{Owner, Ownership};
 use super::revoke::Revoker;
+use super::run_marker::{Claim, MarkedRun};
 use super::{DatasetError, Progress, Seeder, Target};
 
 /// How many foreign keys are listed.
@@ -54,32 +56,55 @@ impl fmt::Display for Removed {
 /// The removal of our keys under a prefix. Its tombstones draw on the account of the target's sink, so it stops before
 /// they take a member's database too close to the quota.
 pub struct CleanUp<'a> {
-    scope: Scope<'a>,
+    keys: &'a Keyspace,
+    ownership: Ownership<'a>,
+    /// Whether this is the clean-up of the run that has marked the prefix.
+    is_of_own_run: bool,
     target: &'a Target,
     deleter: Deleter,
     foreign: ForeignKeys,
+    /// Those of the foreign keys that look like ours.
+    unproven: ForeignKeys,
     /// The keys that have been removed or are still under the prefix, as far as the last page shows.
     keys_in_all: usize,
     pub removed: Removed,
 }
 
 impl<'a> CleanUp<'a> {
-    /// A prefix that ends in a slash also covers the runs one level below it.
     pub fn new(keys: &'a Keyspace, target: &'a Target) -> Self {
         Self {
-            scope: Scope::with_folders(keys),
+            keys,
+            ownership: Ownership::new(keys),
+            is_of_own_run: false,
             target,
             deleter: Deleter::new(),
             foreign: ForeignKeys::default(),
+            unproven: ForeignKeys::default(),
             keys_in_all: 0,
             removed: Removed::default(),
         }
     }
 
-    /// Leaves the runs one level below the prefix alone, as the clean-up at the end of a run must.
-    #[must_use]
-    pub fn of_one_run(self) -> Self {
-        Self { scope: Scope::exactly(self.scope.keys), ..self }
+    /// Makes it the clean-up at the end of a run, which knows its marker even if a purchase script has deleted that key.
+    pub fn trust(&mut self, claim: &Claim) {
+        self.ownership.run = Some(claim.run.clone());
+        self.is_of_own_run = true;
+    }
+
+    /// Takes the user's word for what no marker or lease can show: that the [`unproven`](Self::unproven) keys are ours, and that a run
+    /// without a heartbeat has ended. A run that shows that it is alive is still left alone.
+    pub fn confirm(&mut self) {
+        self.ownership.is_confirmed = true;
+    }
+
+    /// The keys that were left although they look like ours, because no marker vouches for them.
+    pub fn unproven(&self) -> &ForeignKeys {
+        &self.unproven
+    }
+
+    /// The longer prefixes that were left alone, because each has a run or a shop of its own.
+    pub fn other_prefixes(&self) -> Vec<String> {
+        self.ownership.other_prefixes.list()
     }
 
     /// What was left to other clients, if anything. `etcdctl` is that command with the flags that reach the cluster.
@@ -88,8 +113,9 @@ impl<'a> CleanUp<'a> {
             return None;
         }
         let mut foreign = self.foreign.clone();
-        if foreign.count > 0 {
-            foreign.delete_command = etcdctl.map(|etcdctl| delete_command(etcdctl, self.scope.keys));
+        // The command would also delete the runs that have longer prefixes.
+        if foreign.count > 0 && self.ownership.other_prefixes.is_empty() {
+            foreign.delete_command = etcdctl.map(|etcdctl| delete_command(etcdctl, self.keys));
         }
         Some(foreign)
     }
@@ -105,9 +131,9 @@ impl<'a> CleanUp<'a> {
     /// Revokes the leases of the prefix, and removes our keys page by page.
     ///
     /// # Errors
-    /// When the prefix is empty, and as for [`revoke_leases`](Self::revoke_leases).
+    /// When the prefix is empty, when a run is using it, and as for [`revoke_leases`](Self::revoke_leases).
     pub async fn remove_all(&mut self, progress: impl FnMut(Progress)) -> Result<(), DatasetError> {
-        if self.scope.keys.prefix().is_empty() {
+        if self.keys.prefix().is_empty() {
             return Err(DatasetError::NoPrefix);
         }
         self.run(true, progress).await
@@ -125,15 +151,16 @@ impl<'a> CleanUp<'a> {
 
     /// Goes through the prefix until a whole pass finds nothing of ours, because keys may be written behind the cursor.
     async fn walk(&mut self, seeder: &mut Seeder, removes_keys: bool, progress: &mut impl FnMut(Progress)) -> Result<(), DatasetError> {
-        let everything = Range { keys_only: true, ..self.scope.keys.everything() };
-        let mut ownership = Ownership::new(self.scope);
+        let everything = Range { keys_only: true, ..self.keys.everything() };
         let mut revoker = None;
         // A marker outlasts the first pass, so that an interrupted clean-up still finds its evidence. Tested by
         // `an_interrupted_clean_up_can_be_finished`.
         let mut removes_markers = false;
         loop {
+            let mut began_at = None;
             let mut cursor = Cursor::of_small(everything.clone());
             let mut foreign = ForeignKeys::default();
+            let mut unproven = ForeignKeys::default();
             let mut has_own_keys = false;
             // The first key that this pass deleted, and the revision at which it was read.
             let mut first_deleted: Option<(Blob, Revision)> = None;
@@ -144,11 +171,15 @@ impl<'a> CleanUp<'a> {
                 {
                     return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::NotDeleted });
                 }
+                if removes_keys && began_at.is_none() {
+                    self.read_run_marker(seeder).await?;
+                }
+                let began_at = *began_at.get_or_insert(read_at);
                 let total = self.removed.keys.saturating_add(usize::try_from(found.count).unwrap_or(0)).max(self.keys_in_all);
                 self.keys_in_all = total;
                 let revoker = match &mut revoker {
                     Some(revoker) => revoker,
-                    None => revoker.insert(Revoker::new(self.scope, self.target).await),
+                    None => revoker.insert(Revoker::new(self.keys, self.target).await),
                 };
                 // Leases go first, because a key may be the only trace of its lease.
                 let leases = revoker.leases_of(seeder, &found.kvs).await?;
@@ -158,12 +189,14 @@ impl<'a> CleanUp<'a> {
                     return Err(DatasetError::Interrupted { done: self.removed.keys, total });
                 }
                 if removes_keys {
-                    let owners = ownership.owners(seeder, &found.kvs).await?;
+                    self.ownership.other_prefixes.note_markers(seeder, self.keys, &found.kvs).await?;
+                    self.ownership.other_prefixes.look_ahead(seeder, self.keys, &found.kvs).await?;
+                    let owners = self.ownership.owners(seeder, &found.kvs).await?;
                     // A script's keys go before the stamps that show them to be ours.
-                    let of_scripts = ownership.written_by_scripts(seeder, &found.kvs).await?;
+                    let of_scripts = self.ownership.written_by_scripts(seeder, &found.kvs, &owners).await?;
                     let mut deletions: Vec<_> = of_scripts.iter().map(|kv| Deletion { kv, follows_previous: false }).collect();
-                    deletions.extend(own_keys(&found.kvs, &owners, removes_markers));
-                    has_own_keys |= !deletions.is_empty() || owners.contains(&Owner::Marker);
+                    deletions.extend(own_keys(&found.kvs, &owners, removes_markers, began_at));
+                    has_own_keys |= owners.iter().any(|owner| matches!(owner, Owner::Ticketcd | Owner::Marker));
                     self.deleter.delete(seeder, self.target, &deletions, &mut self.removed.keys).await?;
                     progress(Progress { done: self.removed.keys, total });
                     if first_deleted.is_none()
@@ -173,27 +206,56 @@ impl<'a> CleanUp<'a> {
                         first_deleted = Some((first.kv.key.clone(), read_at));
                         continue;
                     }
-                    note_foreign_keys(&mut foreign, &found.kvs, &owners);
+                    note_keys(&mut foreign, &found.kvs, &owners, &[Owner::Foreign, Owner::Unproven]);
+                    note_keys(&mut unproven, &found.kvs, &owners, &[Owner::Unproven]);
                 } else if !revoker.needs_keys() {
                     return Ok(());
                 }
                 cursor.advance(&found);
             }
-            if !has_own_keys {
+            // The first pass takes the keys of another prefix for foreign ones until it comes to their marker.
+            let has_miscounted = !removes_markers && foreign.count > 0 && !self.ownership.other_prefixes.is_empty();
+            if !has_own_keys && !has_miscounted {
                 self.foreign = ForeignKeys { leases: self.foreign.leases, ..foreign };
+                self.unproven = unproven;
                 return Ok(());
             }
             removes_markers = true;
-            ownership.refresh();
+            self.ownership.refresh();
         }
+    }
+
+    /// Reads the marker of the run that has the prefix, and makes sure that this run is over.
+    async fn read_run_marker(&mut self, seeder: &mut Seeder) -> Result<(), DatasetError> {
+        if !self.is_of_own_run
+            && let Some(run) = MarkedRun::read(seeder, self.keys).await?
+            && self.ownership.run.as_ref().is_none_or(|known| known.created != run.created)
+        {
+            self.expect_end(seeder, &run).await?;
+            self.ownership.run = Some(run);
+        }
+        Ok(())
+    }
+
+    async fn expect_end(&self, seeder: &mut Seeder, run: &MarkedRun) -> Result<(), DatasetError> {
+        let prefix = self.keys.prefix().to_owned();
+        if run.marker.has_ended {
+            return Ok(());
+        }
+        if !run.marker.has_heartbeat {
+            return if self.ownership.is_confirmed { Ok(()) } else { Err(DatasetError::MayBeRunning { prefix }) };
+        }
+        if liveness::is_alive(seeder, self.keys).await? { Err(DatasetError::Running { prefix }) } else { Ok(()) }
     }
 }
 
-fn own_keys<'page>(page: &'page [KeyValue], owners: &[Owner], includes_markers: bool) -> Vec<Deletion<'page>> {
+/// A key that was created after the pass `began_at` waits for the next pass, because it may belong to a run that has only just begun.
+fn own_keys<'page>(page: &'page [KeyValue], owners: &[Owner], includes_markers: bool, began_at: Revision) -> Vec<Deletion<'page>> {
     let mut deletions = Vec::new();
     let mut follows_previous = false;
     for (kv, owner) in page.iter().zip(owners) {
-        let is_deleted = *owner == Owner::Ticketcd || (*owner == Owner::Marker && includes_markers);
+        let is_ours = *owner == Owner::Ticketcd || (*owner == Owner::Marker && includes_markers);
+        let is_deleted = is_ours && kv.create_revision <= began_at;
         if is_deleted {
             deletions.push(Deletion { kv, follows_previous });
         }
@@ -202,11 +264,11 @@ fn own_keys<'page>(page: &'page [KeyValue], owners: &[Owner], includes_markers: 
     deletions
 }
 
-fn note_foreign_keys(foreign: &mut ForeignKeys, page: &[KeyValue], owners: &[Owner]) {
-    for (kv, _) in page.iter().zip(owners).filter(|(_, owner)| **owner == Owner::Foreign) {
-        foreign.count += 1;
-        if foreign.examples.len() < EXAMPLES_MAX {
-            foreign.examples.push(printable::cell(&kv.key.to_text()));
+fn note_keys(noted: &mut ForeignKeys, page: &[KeyValue], owners: &[Owner], wanted: &[Owner]) {
+    for (kv, _) in page.iter().zip(owners).filter(|(_, owner)| wanted.contains(owner)) {
+        noted.count += 1;
+        if noted.examples.len() < EXAMPLES_MAX {
+            noted.examples.push(printable::cell(&kv.key.to_text()));
         }
     }
 }

@@ -5,10 +5,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ticketcd_history::Blob;
 use ticketcd_model::records::{EventRecord, Ticket, User};
 use ticketcd_model::{Keyspace, ShopKey};
 
 use super::marker::Marker;
+use super::run_marker::RunMarker;
 use super::vocabulary::{FIRST_NAMES, LAST_NAMES};
 use crate::shop::SCRIPT_STAMPS;
 
@@ -19,12 +21,14 @@ pub(super) enum Name<'key> {
     Distinctive,
     /// A lock, a candidate or a session, named after this lease. All users of etcd name them like that, so the lease decides.
     OfLease(i64),
-    /// A name such as `00000042`, so that the value decides.
+    /// A name such as `00000042`, which another application could choose too. Its value must be a workload's.
     Common,
     /// The same for an Event object of the `kubernetes` workload, which is attached to a lease.
     CommonWithLease,
     /// The dataset's marker, if it has the value of one.
     Marker,
+    /// The run's marker, if it has the value of one.
+    RunMarker,
     /// It shows that a purchase script wrote the key with this name, if both have the same `mod_revision`.
     ScriptStamp(&'key str),
     /// A user whose name the generator could have chosen, with its position in the dataset.
@@ -40,6 +44,11 @@ pub(super) enum Name<'key> {
 }
 
 impl<'key> Name<'key> {
+    /// Returns `None` if ticketcd never writes this key for the prefix.
+    pub(super) fn of(key: &'key Blob, keys: &Keyspace) -> Option<Self> {
+        Self::parse(key.as_bytes().strip_prefix(keys.prefix().as_bytes())?)
+    }
+
     /// Returns `None` if ticketcd never writes a key with this name.
     pub(super) fn parse(name: &'key [u8]) -> Option<Self> {
         // Some keys of the `api` workload end in a byte that is not text.
@@ -67,6 +76,7 @@ impl<'key> Name<'key> {
         let sale = |event| is_event_id(event).then_some(Self::Sale(event));
         match Keyspace::default().parse(name.as_bytes())? {
             ShopKey::Meta("dataset") => Some(Self::Marker),
+            ShopKey::Meta("run") => Some(Self::RunMarker),
             ShopKey::User(name) => user_index(name).map(|index| Self::User { name, index }),
             ShopKey::Event(event) => is_event_id(event).then_some(Self::Event(event)),
             ShopKey::Ticket { event, .. } => is_event_id(event).then_some(Self::Ticket(event)),
@@ -92,6 +102,7 @@ impl<'key> Name<'key> {
         match self {
             Self::Common | Self::CommonWithLease => is_unique_value(value),
             Self::Marker => serde_json::from_slice::<Marker>(value).is_ok(),
+            Self::RunMarker => serde_json::from_slice::<RunMarker>(value).is_ok(),
             Self::User { name, .. } => serde_json::from_slice::<User>(value)
                 .is_ok_and(|user| user.email.strip_suffix("@example.org") == Some(name) && matches(&user.password, "%")),
             Self::Event(_) => serde_json::from_slice::<EventRecord>(value).is_ok(),
@@ -103,7 +114,7 @@ impl<'key> Name<'key> {
     }
 }
 
-/// The keys of `kv`, `coordination` and `kubernetes` that need their value as evidence. See [`matches`] for the patterns.
+/// The keys of `kv`, `coordination` and `kubernetes` whose names are not distinctive. See [`matches`] for the patterns.
 const COMMON: [&str; 3] = ["#", "guarded#", "registry/pods/namespace-#/#-#"];
 
 const OF_LEASE: [&str; 3] = ["mutex#/%", "election#/%", "session/%"];

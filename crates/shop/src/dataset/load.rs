@@ -9,6 +9,7 @@ use ticketcd_history::{Blob, Revision};
 use tokio::task::JoinSet;
 
 use super::marker::{self, Marker};
+use super::run_marker::MarkedRun;
 use super::{CleanUp, Dataset, DatasetError, Entry, Progress, Seeder, Target};
 use crate::shop::{created, get, put};
 
@@ -44,6 +45,8 @@ pub struct Loaded {
     pub skipped: usize,
     /// What a forced load left under the prefix, because ticketcd did not write it.
     pub foreign: Option<ForeignKeys>,
+    /// The longer prefixes that a forced load left alone, because each has a run or a shop of its own.
+    pub other_prefixes: Vec<String>,
 }
 
 /// Writes a dataset under its prefix. No key that is there is overwritten: every batch compares that its keys are absent. When the prefix
@@ -60,12 +63,12 @@ pub async fn load(
 ) -> Result<Loaded, DatasetError> {
     let mut seeder = Seeder::new(target, 0);
     let loaded = async {
-        let foreign = prepare(&mut seeder, dataset, target, options.force).await?;
+        let prepared = prepare(&mut seeder, dataset, target, options.force).await?;
         // Removing the dataset removes the marker, and no batch is written without it.
         let (_, created) = Marker::read(&mut seeder, &dataset.keys).await?.ok_or(DatasetError::Removed)?;
         let loaded = write_all(dataset, target, created, options.workers.max(1), progress).await?;
         let is_marked = Marker::of(dataset, true).put(&mut seeder, &dataset.keys, created).await?;
-        if is_marked { Ok(Loaded { foreign, ..loaded }) } else { Err(DatasetError::Removed) }
+        if is_marked { Ok(Loaded { written: loaded.written, skipped: loaded.skipped, ..prepared }) } else { Err(DatasetError::Removed) }
     };
     // A key that outlasted the clean-up is not ours. Tested by `a_forced_load_overwrites_no_foreign_key`.
     let loaded = loaded.await.map_err(|error| match error {
@@ -76,25 +79,28 @@ pub async fn load(
     loaded
 }
 
-/// Checks that the prefix is empty or holds this dataset, and writes the marker. Returns the keys that `force` did not remove.
-async fn prepare(seeder: &mut Seeder, dataset: &Dataset, target: &Target, force: bool) -> Result<Option<ForeignKeys>, DatasetError> {
+/// Checks that the prefix is empty or holds this dataset, and writes the marker. Returns what `force` did not remove.
+async fn prepare(seeder: &mut Seeder, dataset: &Dataset, target: &Target, force: bool) -> Result<Loaded, DatasetError> {
     let everything = request::Range { count_only: true, ..dataset.keys.everything() };
     let (_, found) = seeder.range(everything.clone()).await?;
-    let mut foreign = None;
+    let mut prepared = Loaded::default();
     if force && found.count > 0 && !dataset.keys.prefix().is_empty() {
         let mut clean_up = CleanUp::new(&dataset.keys, target);
         clean_up.remove_all(|_| ()).await?;
-        foreign = clean_up.foreign_keys(None);
+        prepared.foreign = clean_up.foreign_keys(None);
+        prepared.other_prefixes = clean_up.other_prefixes();
     }
-    if force || found.count == 0 {
+    // A run writes its own marker before its dataset.
+    let is_empty = found.count == 0 || (found.count == 1 && MarkedRun::read(seeder, &dataset.keys).await?.is_some());
+    if force || is_empty {
         // When two load at the same time, the marker of the first stays.
         Marker::of(dataset, false).put(seeder, &dataset.keys, 0).await?;
     }
     let what = match Marker::read(seeder, &dataset.keys).await? {
-        Some((there, _)) if there == Marker::of(dataset, there.complete) => return Ok(foreign),
+        Some((there, _)) if there == Marker::of(dataset, there.complete) => return Ok(prepared),
         Some((there, _)) => there.describe(),
         None if force => return Err(DatasetError::InTheWay { key: marker::key(&dataset.keys).to_text() }),
-        None => "not written by this program".to_owned(),
+        None => "not written by this program as a dataset".to_owned(),
     };
     let (_, found) = seeder.range(everything).await?;
     Err(DatasetError::NotEmpty { prefix: dataset.keys.prefix().to_owned(), keys: found.count, what })
@@ -161,7 +167,7 @@ async fn write_batch(seeder: &mut Seeder, marker: &(Blob, Revision), batch: &[En
         let ResponseBody::Txn { succeeded, responses } = response.body else { return Err(malformed(InvalidResponse::Kind)) };
         fit::txn(&txn, response.revision, succeeded, &responses).map_err(malformed)?;
         if succeeded {
-            return Ok(Loaded { written: pending.len(), skipped: batch.len() - pending.len(), foreign: None });
+            return Ok(Loaded { written: pending.len(), skipped: batch.len() - pending.len(), ..Loaded::default() });
         }
         let found = responses.last().map(|result| &result.body);
         let is_there = |found: &request::RangeResponse| found.kvs.first().is_some_and(|kv| kv.create_revision == marker.1);
@@ -170,7 +176,7 @@ async fn write_batch(seeder: &mut Seeder, marker: &(Blob, Revision), batch: &[En
         }
         pending = absent(&pending, &responses)?;
         if pending.is_empty() {
-            return Ok(Loaded { written: 0, skipped: batch.len(), foreign: None });
+            return Ok(Loaded { written: 0, skipped: batch.len(), ..Loaded::default() });
         }
     }
     let message = format!("another client keeps writing there ({ROUNDS} times)");

@@ -5,10 +5,13 @@ mod delete;
 mod generate;
 mod grammar;
 pub mod listing;
+mod liveness;
 mod load;
 mod marker;
+mod other_prefixes;
 mod ownership;
 mod revoke;
+mod run_marker;
 mod survey;
 mod verify;
 mod vocabulary;
@@ -17,6 +20,7 @@ pub use clean::{CleanUp, Removed, clean, delete_command};
 pub use generate::{Catalogue, CatalogueEvent, CatalogueTicket, Dataset, Entry};
 pub use load::{LoadOptions, Loaded, load};
 pub use marker::unfinished;
+pub use run_marker::Claim;
 pub use survey::{Survey, has_revocable_lease};
 pub use ticketcd_client::etcd::seeding::Target;
 pub use verify::{Verified, verify};
@@ -76,6 +80,16 @@ pub enum DatasetError {
              Load it again"
     )]
     Removed,
+    #[error(
+        "a run is using the prefix {prefix:?} right now, so its keys were left alone. Wait until that run has ended, or choose another \
+             prefix"
+    )]
+    Running { prefix: String },
+    #[error(
+        "the run under the prefix {prefix:?} has not recorded its end, and this store has no leases that could show whether it is still \
+             going on. Nothing was removed. If you are sure that the run has ended, use `ticketcd dataset clean --yes` on that prefix"
+    )]
+    MayBeRunning { prefix: String },
     /// Removing needs a prefix, because an empty one is more likely an unset variable than a choice.
     #[error("a prefix is needed: without one, the clean-up would go through every key of the cluster")]
     NoPrefix,

@@ -10,9 +10,11 @@ use ticketcd_client::record::LeaseTag;
 use ticketcd_client::space::Cost;
 use ticketcd_history::Blob;
 use ticketcd_history::request::{KeyValue, Range, Request, Response, ResponseBody, Sort, SortOrder, SortTarget};
+use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
 
-use super::ownership::{Scope, between};
+use super::grammar::Name;
+use super::ownership::between;
 use super::{DatasetError, Removed, Seeder, Target};
 
 /// etcd commits its database for each revocation, and other clients' requests wait behind them. Its own expiry also has 16 in flight.
@@ -21,21 +23,20 @@ const REVOCATIONS_IN_FLIGHT: usize = 16;
 const KEYS_PER_LEASE_READ: usize = 100;
 
 pub(super) struct Revoker<'a> {
-    scope: Scope<'a>,
+    keys: &'a Keyspace,
+    tag: LeaseTag,
     target: &'a Target,
-    /// The cluster's leases that have not been handled yet. `None` if the cluster did not list them, so that only keys lead to leases.
-    listed: Option<BTreeMap<LeaseTag, Vec<i64>>>,
+    /// The leases of the prefix that have not been handled yet. `None` if the cluster did not list them, so that only keys lead to leases.
+    listed: Option<Vec<i64>>,
     handled: BTreeSet<i64>,
 }
 
 impl<'a> Revoker<'a> {
-    pub(super) async fn new(scope: Scope<'a>, target: &'a Target) -> Self {
-        let listed = list_leases(&target.clients, target.timeout).await.map(|ids| {
-            let mut by_tag: BTreeMap<LeaseTag, Vec<i64>> = BTreeMap::new();
-            ids.into_iter().for_each(|id| by_tag.entry(LeaseTag::of_lease(id)).or_default().push(id));
-            by_tag
-        });
-        Self { scope, target, listed, handled: BTreeSet::new() }
+    pub(super) async fn new(keys: &'a Keyspace, target: &'a Target) -> Self {
+        let tag = LeaseTag::of_prefix(keys.prefix().as_bytes());
+        let all = list_leases(&target.clients, target.timeout).await;
+        let listed = all.map(|ids| ids.into_iter().filter(|id| LeaseTag::of_lease(*id) == tag).collect());
+        Self { keys, tag, target, listed, handled: BTreeSet::new() }
     }
 
     /// Whether the leases of the prefix can be found only by going through all its keys.
@@ -45,24 +46,17 @@ impl<'a> Revoker<'a> {
 
     /// The leases to revoke before this page of keys is deleted. No lease is returned twice.
     pub(super) async fn leases_of(&mut self, seeder: &mut Seeder, page: &[KeyValue]) -> Result<Vec<i64>, DatasetError> {
-        let prefix = self.scope.keys.prefix().as_bytes();
-        // `dataset clean --prefix ticketcd/` also removes the runs whose prefixes are one level below.
-        let folders: BTreeSet<&[u8]> = page.iter().filter_map(|kv| self.scope.folder(kv.key.as_bytes())).collect();
-        let tags: BTreeSet<LeaseTag> = folders.into_iter().chain([prefix]).map(LeaseTag::of_prefix).collect();
         if let Some(listed) = &mut self.listed {
-            return Ok(tags.iter().filter_map(|tag| listed.remove(tag)).flatten().collect());
+            return Ok(std::mem::take(listed));
         }
         let mut ids = Vec::new();
-        let scope = self.scope;
-        let candidates = page.split(|kv| !scope.may_have_lease(&kv.key));
+        let candidates = page.split(|kv| !may_have_lease(&kv.key, self.keys));
         for part in candidates.flat_map(|neighbours| neighbours.chunks(KEYS_PER_LEASE_READ)) {
             // From 3.7 on, a read of keys alone omits their leases, unless it sorts by value.
             let sort = Sort { order: SortOrder::Ascend, target: SortTarget::Value };
             let keys = between(&part[0].key, &part[part.len() - 1].key);
             let (_, found) = seeder.range(Range { keys_only: true, sort, ..keys }).await?;
-            ids.extend(
-                found.kvs.iter().map(|kv| kv.lease).filter(|id| tags.contains(&LeaseTag::of_lease(*id)) && self.handled.insert(*id)),
-            );
+            ids.extend(found.kvs.iter().map(|kv| kv.lease).filter(|id| LeaseTag::of_lease(*id) == self.tag && self.handled.insert(*id)));
         }
         Ok(ids)
     }
@@ -95,8 +89,7 @@ impl<'a> Revoker<'a> {
 
     /// Whether the cluster has listed a lease of the prefix itself that has only our keys.
     pub(super) async fn has_revocable_lease(&self) -> Result<bool, DatasetError> {
-        let tag = LeaseTag::of_prefix(self.scope.keys.prefix().as_bytes());
-        let Some(ids) = self.listed.as_ref().and_then(|listed| listed.get(&tag)) else { return Ok(false) };
+        let Some(ids) = &self.listed else { return Ok(false) };
         for batch in ids.chunks(REVOCATIONS_IN_FLIGHT) {
             if self.inspect(batch).await?.iter().any(|(_, keys)| self.are_own(keys)) {
                 return Ok(true);
@@ -119,7 +112,7 @@ impl<'a> Revoker<'a> {
 
     /// A revocation deletes all keys of the lease. Tested by `a_run_leaves_what_another_client_writes_under_its_prefix`.
     fn are_own(&self, keys: &[Blob]) -> bool {
-        keys.iter().all(|key| self.scope.may_have_lease(key))
+        keys.iter().all(|key| may_have_lease(key, self.keys))
     }
 
     /// Sends requests about leases concurrently, each with its cost if it has one. The responses are in the same order, and `None` for an
@@ -141,6 +134,11 @@ impl<'a> Revoker<'a> {
         }
         BTreeMap::from_iter(tasks.join_all().await).into_values().collect()
     }
+}
+
+/// Whether ticketcd attaches keys with this name to its leases.
+fn may_have_lease(key: &Blob, keys: &Keyspace) -> bool {
+    Name::of(key, keys).is_some_and(Name::may_have_lease)
 }
 
 fn is_lease_gone(error: &CallError) -> bool {

@@ -9,8 +9,9 @@ use ticketcd_history::request::Range;
 use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
-use super::ownership::{Owner, Ownership, Scope};
+use super::ownership::{Owner, Ownership};
 use super::revoke::Revoker;
+use super::run_marker::MarkedRun;
 use super::{DatasetError, Seeder, Target};
 
 /// The keys under a prefix that have been counted so far.
@@ -27,13 +28,15 @@ impl Survey {
     /// When no member responds within `timeout`.
     pub async fn count(&mut self, clients: &[Client], keys: &Keyspace, timeout: Duration) -> Result<(), DatasetError> {
         let mut seeder = Seeder::new(&target(clients, timeout), 0);
-        let mut ownership = Ownership::new(Scope::exactly(keys));
+        let mut ownership = Ownership::new(keys);
+        ownership.run = MarkedRun::read(&mut seeder, keys).await?;
         let mut cursor = Cursor::of_small(Range { keys_only: true, ..keys.everything() });
         while let Some(page) = cursor.request() {
             let (_, found) = seeder.range(page).await?;
             let owners = ownership.owners(&mut seeder, &found.kvs).await?;
-            let of_scripts = ownership.written_by_scripts(&mut seeder, &found.kvs).await?;
-            let own = owners.iter().filter(|owner| matches!(owner, Owner::Ticketcd | Owner::Marker)).count();
+            let of_scripts = ownership.written_by_scripts(&mut seeder, &found.kvs, &owners).await?;
+            // The keys of a run of an earlier release have no marker.
+            let own = owners.iter().filter(|owner| matches!(owner, Owner::Ticketcd | Owner::Marker | Owner::Unproven)).count();
             self.own_keys += (own + of_scripts.len()) as u64;
             self.all_keys += found.kvs.len() as u64;
             cursor.advance(&found);
@@ -49,7 +52,7 @@ impl Survey {
 /// When no member responds within `timeout`.
 pub async fn has_revocable_lease(clients: &[Client], keys: &Keyspace, timeout: Duration) -> Result<bool, DatasetError> {
     let target = target(clients, timeout);
-    Revoker::new(Scope::exactly(keys), &target).await.has_revocable_lease().await
+    Revoker::new(keys, &target).await.has_revocable_lease().await
 }
 
 fn target(clients: &[Client], timeout: Duration) -> Target {

@@ -6,6 +6,7 @@ use ticketcd_history::Revision;
 use ticketcd_history::request::{KeyValue, Range};
 use ticketcd_model::{Keyspace, ShopKey};
 
+use super::other_prefixes::OtherPrefixes;
 use super::{Dataset, DatasetError, Entry, Progress, READ, Seeder, Target};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,36 +18,51 @@ pub struct Verified {
 }
 
 /// Reads everything under the prefix at one revision and compares it with the dataset. What the tool keeps under `meta:`
-/// is not compared.
+/// is not compared, and neither are the runs and shops that have longer prefixes.
 ///
 /// # Errors
 /// When anything differs; also when no member responds, or when it is stopped.
 pub async fn verify(dataset: &Dataset, target: &Target, mut progress: impl FnMut(Progress)) -> Result<Verified, DatasetError> {
     let mut seeder = Seeder::new(target, 0);
     let comparing = async {
-        let total = dataset.entries.len();
-        let mut comparison = Comparison::new(&dataset.keys, &dataset.entries);
-        let (mut cursor, mut revision) = (Cursor::of_small(dataset.keys.everything()), 0);
-        let mut pages = fit::Pages::default();
-        while let Some(page) = cursor.request() {
-            if target.stop.is_cancelled() {
-                return Err(DatasetError::Interrupted { done: comparison.done, total });
-            }
-            let (read_at, found) = seeder.range(Range { revision, ..page }).await?;
-            pages.take(&found).map_err(|invalid| DatasetError::Malformed { what: READ, invalid })?;
-            if revision == 0 {
-                // The first page sets the revision of all others.
-                revision = read_at;
-            }
-            found.kvs.iter().for_each(|kv| comparison.take(kv));
-            progress(Progress { done: comparison.done, total });
-            cursor.advance(&found);
+        let mut other_prefixes = OtherPrefixes::default();
+        let compared = compare(&mut seeder, dataset, &other_prefixes, &mut progress).await;
+        if matches!(compared, Err(DatasetError::Mismatch { unexpected: 1.., .. })) {
+            other_prefixes.find(&mut seeder, &dataset.keys).await?;
         }
-        comparison.finish().map(|()| Verified { keys: total, revision })
+        if other_prefixes.is_empty() { compared } else { compare(&mut seeder, dataset, &other_prefixes, &mut progress).await }
     };
     let verified = comparing.await;
     seeder.close().await;
     verified
+}
+
+async fn compare(
+    seeder: &mut Seeder,
+    dataset: &Dataset,
+    other_prefixes: &OtherPrefixes,
+    progress: &mut impl FnMut(Progress),
+) -> Result<Verified, DatasetError> {
+    let total = dataset.entries.len();
+    let mut comparison = Comparison::new(&dataset.keys, &dataset.entries);
+    let mut cursor = Cursor::of_small(dataset.keys.everything());
+    let mut revision = 0;
+    let mut pages = fit::Pages::default();
+    while let Some(page) = cursor.request() {
+        if seeder.stop.is_cancelled() {
+            return Err(DatasetError::Interrupted { done: comparison.done, total });
+        }
+        let (read_at, found) = seeder.range(Range { revision, ..page }).await?;
+        pages.take(&found).map_err(|invalid| DatasetError::Malformed { what: READ, invalid })?;
+        if revision == 0 {
+            // The first page sets the revision of all others.
+            revision = read_at;
+        }
+        found.kvs.iter().filter(|kv| !other_prefixes.have(&kv.key, &dataset.keys)).for_each(|kv| comparison.take(kv));
+        progress(Progress { done: comparison.done, total });
+        cursor.advance(&found);
+    }
+    comparison.finish().map(|()| Verified { keys: total, revision })
 }
 
 /// What is found against what is expected, both in order of keys.

@@ -65,12 +65,17 @@ struct Note {
 }
 
 /// The file of a note, in the directory of a version.
-const NOTE: &str = "installed.json";
+pub(super) const NOTE: &str = "installed.json";
 
 /// Writes the note on the binary in a directory that enters the cache.
 pub(super) fn write_note(directory: &Path, source: Source) -> io::Result<()> {
     let note = Note { source, sha256: sha256(&directory.join("etcd"))? };
     fs::write(directory.join(NOTE), serde_json::to_vec(&note)?)
+}
+
+/// Whether ticketcd has installed a version in this directory.
+pub(super) fn has_note(directory: &Path) -> bool {
+    fs::read(directory.join(NOTE)).is_ok_and(|text| serde_json::from_slice::<Note>(&text).is_ok())
 }
 
 /// What is known of a binary in the cache.

@@ -3,21 +3,21 @@
 use std::fs::File;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use itertools::Itertools as _;
 use tempfile::TempDir;
 use ticketcd_base::terminal::note;
 use ticketcd_history::io_reason;
 
-use super::builds::{Source, write_note};
+use super::builds::{NOTE, Source, has_note, write_note};
 use super::versions::{NEWEST_KNOWN_GOOD, is_good, is_wanted};
 use super::{Environment, EtcdBinary, ReleaseError, Version};
 
 /// The programs that are kept beside etcd where its source has them.
 pub(super) const TOOLS: [&str; 2] = ["etcdutl", "etcdctl"];
 /// What the names of directories that are worked in begin with.
-const WORKSHOP: &str = ".install-";
+const WORKSHOP: &str = ".ticketcd-install-";
 /// A directory that was just made may not be locked yet.
 const MADE_LONG_AGO: Duration = Duration::from_secs(60);
 /// The file whose time tells when sources were last asked for the newest release.
@@ -68,7 +68,8 @@ pub(super) fn asked_today(environment: &Environment) -> bool {
 
 /// Notes that sources were asked for the newest release. If it cannot be noted, they are asked again.
 pub(super) fn asked_now(environment: &Environment) {
-    if let Err(error) = std::fs::write(environment.cache.join("etcd").join(ASKED), "") {
+    let file = File::options().create(true).append(true).open(environment.cache.join("etcd").join(ASKED));
+    if let Err(error) = file.and_then(|file| file.set_modified(SystemTime::now())) {
         tracing::debug!("cannot record the time of the last check for a newer etcd: {error}");
     }
 }
@@ -143,7 +144,7 @@ pub(super) fn put(environment: &Environment, file: &Path, source: Source, wanted
         return Err(ReleaseError::OtherVersion { path: file.to_owned(), wanted, found: version });
     }
     let workshop = workshop(environment)?;
-    let (ready, aside) = (workshop.directory.path().join("ready"), workshop.directory.path().join("aside"));
+    let ready = workshop.directory.path().join("ready");
     std::fs::create_dir(&ready).map_err(failed)?;
     std::fs::rename(file, ready.join("etcd")).map_err(failed)?;
     move_tools(file, &ready).map_err(failed)?;
@@ -153,11 +154,25 @@ pub(super) fn put(environment: &Environment, file: &Path, source: Source, wanted
         if let Ok(Some(binary)) = find(environment, &version) {
             return Ok(binary);
         }
-        // What is in its place does not run: it goes with the workshop.
-        std::fs::rename(&destination, &aside).map_err(failed)?;
-        std::fs::rename(&ready, &destination).map_err(failed)?;
+        move_in(&ready, &destination).map_err(|error| ReleaseError::Cache { path: destination, reason: io_reason(&error) })?;
     }
     EtcdBinary::at(&path_of(environment, &version))
+}
+
+/// Moves a version into a directory that exists, but has no etcd that runs. A file there is replaced only if our note shows that we
+/// installed it. etcd goes last, because it makes the version count as installed.
+fn move_in(ready: &Path, destination: &Path) -> std::io::Result<()> {
+    let is_ours = has_note(destination);
+    let is_users = |name: &str| !is_ours && destination.join(name).symlink_metadata().is_ok();
+    if let Some(name) = ["etcd", NOTE].into_iter().find(|name| is_users(name)) {
+        return Err(std::io::Error::other(format!("it has a file named {name} that ticketcd did not install; move that file away")));
+    }
+    for name in TOOLS.into_iter().chain([NOTE, "etcd"]) {
+        if ready.join(name).exists() && !is_users(name) {
+            std::fs::rename(ready.join(name), destination.join(name))?;
+        }
+    }
+    Ok(())
 }
 
 fn move_tools(etcd: &Path, destination: &Path) -> std::io::Result<()> {

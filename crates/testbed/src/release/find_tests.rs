@@ -122,6 +122,21 @@ fn another_version_than_the_wanted_one_does_not_enter_the_cache() {
 }
 
 #[test]
+fn an_installation_keeps_the_users_files_in_the_cache() {
+    let root = tempfile::tempdir().unwrap();
+    let environment = environment(root.path());
+    let downloaded = root.path().join("downloaded");
+    for (version, name, is_installed) in [("3.5.30", "notes.txt", true), ("3.5.31", "etcd", false), ("3.5.32", "installed.json", false)] {
+        let users = root.path().join("cache/etcd").join(version).join(name);
+        std::fs::create_dir_all(users.parent().unwrap()).unwrap();
+        std::fs::write(&users, "mine").unwrap();
+        pretend(&downloaded, version);
+        assert_eq!(super::cache::put(&environment, &downloaded, Source::Archive, None).is_ok(), is_installed, "{name}");
+        assert_eq!(std::fs::read_to_string(users).unwrap(), "mine");
+    }
+}
+
+#[test]
 fn a_binary_that_was_changed_after_it_was_installed_is_detected_without_starting_it() {
     let root = tempfile::tempdir().unwrap();
     let environment = environment(root.path());

@@ -37,13 +37,15 @@ pub(super) struct Gauge {
     pub(super) member_id: Option<u64>,
     /// Whether the member shows its size only in its metrics, which cost it far more time than a status.
     pub(super) needs_metrics: bool,
+    /// Whether the status has no member id. Such a store, like kine, is not etcd, and has neither a quota nor the NOSPACE alarm.
+    pub(super) is_without_quota: bool,
     /// Whether the metrics have been asked for a quota that the status lacks.
     has_sought_quota: bool,
 }
 
 impl Gauge {
     pub(super) fn new(client: Client, expected_id: Option<u64>) -> Self {
-        Self { client, expected_id, member_id: None, needs_metrics: false, has_sought_quota: false }
+        Self { client, expected_id, member_id: None, needs_metrics: false, is_without_quota: false, has_sought_quota: false }
     }
 
     /// `None` if the member does not report its size.
@@ -66,6 +68,7 @@ impl Gauge {
         let reading = match self.read_status().await {
             Ok(reading) => {
                 self.needs_metrics = false;
+                self.is_without_quota = reading.member_id == 0;
                 reading
             }
             // Some releases show their status only to `root`, and a learner lets no user log in.

@@ -23,7 +23,7 @@ use gauge::Gauge;
 
 pub use gauge::{from_metrics, size_lag};
 pub(super) use held_write::{HeldWrite, overtake_lost_writes};
-pub use unprotected::Unprotected;
+pub use unprotected::{UnknownQuota, Unprotected};
 
 /// How often a member is read. By default, etcd commits its database every 100 ms.
 const READING_INTERVAL: Duration = Duration::from_millis(100);
@@ -101,6 +101,33 @@ impl Account {
     /// Makes the requests of a command that is not a run draw on this account.
     pub fn pay_for(&self, sink: &Sink) {
         sink.become_guest(Guest::new("", 0, false).paying_from(Arc::clone(self.wallet())));
+    }
+
+    /// Call it before the first write or deletion.
+    ///
+    /// # Errors
+    /// When the quota of a member is unknown, and the user has named none.
+    pub fn require_quota(&self) -> Result<(), UnknownQuota> {
+        self.refuse(self.unprotected.clone())
+    }
+
+    /// The same for a single order, which is meant to work while a member is down. A member that so small a write could fill is at the
+    /// mercy of any client's next write.
+    ///
+    /// # Errors
+    /// When a member that responds has an unknown quota, and the user has named none.
+    pub fn require_quota_of_responding(&self) -> Result<(), UnknownQuota> {
+        self.refuse(
+            self.unprotected.iter().filter(|gap| matches!(gap, Unprotected::UnknownQuota(_) | Unprotected::NoSize)).cloned().collect(),
+        )
+    }
+
+    fn refuse(&self, gaps: Vec<Unprotected>) -> Result<(), UnknownQuota> {
+        // A full database takes only deletions, and they can do no further harm.
+        if gaps.is_empty() || self.books.named_quota.is_some() || self.wallet().terms().is_full() {
+            return Ok(());
+        }
+        Err(UnknownQuota(gaps))
     }
 
     /// What the account could not find out when it was opened. Tell the user before the first write.
@@ -248,7 +275,12 @@ async fn follow(mut gauge: Gauge, books: Arc<Books>) {
     loop {
         let interval = if books.wallet.is_tight() { TIGHT_READING_INTERVAL } else { READING_INTERVAL };
         sleep(if is_slow { interval * SLOW_READING_FACTOR } else { interval }).await;
+        let earlier = gauge.member_id;
         let reading = gauge.read().await;
+        // The address has failed over, so nothing is known about its earlier member any more.
+        if let Some(earlier) = earlier.filter(|earlier| gauge.member_id != Some(*earlier)) {
+            books.state.lock().ledger.miss(earlier);
+        }
         books.enter(&gauge, reading);
         is_slow = gauge.needs_metrics || reading.is_none();
     }

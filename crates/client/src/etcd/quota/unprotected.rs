@@ -1,5 +1,6 @@
 //! The members that the account cannot keep below their quota, because it does not know enough about them.
 
+use itertools::Itertools as _;
 use ticketcd_base::printable;
 
 use super::gauge::Gauge;
@@ -10,16 +11,12 @@ use crate::space::Ledger;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unprotected {
     #[error(
-        "ticketcd cannot protect {} from NOSPACE, because it cannot read that member's size and quota. The member is safe only if it has as \
-         much room as the others",
+        "ticketcd cannot protect {} from NOSPACE, because it cannot read that member's size. The member is safe only if its database is \
+         no larger than the others'",
         printable::cell(.0)
     )]
     Unreadable(String),
-    #[error(
-        "ticketcd cannot protect {} from NOSPACE, because that member does not report its quota. If it is not etcd's default of 2 GiB, pass \
-         it with --quota",
-        printable::cell(.0)
-    )]
+    #[error("ticketcd cannot protect {} from NOSPACE, because that member does not report its quota", printable::cell(.0))]
     UnknownQuota(String),
     #[error(
         "the cluster did not list its members, so ticketcd cannot protect a member from NOSPACE unless it is among the endpoints. Pass \
@@ -30,8 +27,32 @@ pub enum Unprotected {
     NoSize,
 }
 
+impl Unprotected {
+    /// Why a quota is unknown, as a clause.
+    fn cause(&self) -> String {
+        match self {
+            Self::Unreadable(name) => format!("{} cannot be reached or does not report its size", printable::cell(name)),
+            Self::UnknownQuota(name) => format!("{} does not report its quota", printable::cell(name)),
+            Self::Unlisted => "the cluster did not list its members".to_owned(),
+            Self::NoSize => "no member reports its size".to_owned(),
+        }
+    }
+}
+
+/// A command may not write, because a member's quota is unknown and the user has not named it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the database quota is unknown, because {}. Nothing was changed: reaching the quota would stop the writes of all clients, and even \
+     deletions take space. Pass the smallest --quota-backend-bytes of all members with --quota, as in --quota 2GiB for etcd's default",
+    .0.iter().map(Unprotected::cause).join(", and ")
+)]
+pub struct UnknownQuota(pub(super) Vec<Unprotected>);
+
 /// The gaps after the first reading of every member. `given` are the gauges of the endpoints.
 pub(super) fn find(ledger: &Ledger, listing: &Result<Vec<ListedMember>, ClientError>, given: &[Gauge]) -> Vec<Unprotected> {
+    if given.iter().any(|gauge| gauge.is_without_quota) {
+        return Vec::new();
+    }
     if ledger.is_empty() {
         return vec![Unprotected::NoSize];
     }

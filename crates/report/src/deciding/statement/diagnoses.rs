@@ -141,6 +141,19 @@ impl fmt::Display for Remark {
             Self::DiskStall { longest, .. } => {
                 write!(out, "The disk stalled on {names}: the longest WAL fsync took {}.", longest.in_words())
             }
+            Self::DatabaseGrowth { growth, quota_mib, seconds_left, measured_on: Some(other), .. } => write!(
+                out,
+                "{other}'s database was still growing at the end, by {}/s, and had {}. {names} has to store the same data within a quota \
+                 of {}, {}.",
+                size(growth.mib_per_second()),
+                size(growth.to_mib),
+                mebibytes(*quota_mib),
+                if *seconds_left > 0.0 {
+                    format!("which it reaches in about {} at that rate, unless a compaction frees space first", time_left(*seconds_left))
+                } else {
+                    "which it may exceed as soon as it catches up".to_owned()
+                }
+            ),
             Self::DatabaseGrowth { growth, quota_mib, seconds_left, .. } => write!(
                 out,
                 "{names}'s database was still growing at the end, by {}/s. At that rate it goes from {} to its quota of {} in about {}, \

@@ -325,6 +325,19 @@ fn a_growing_database_has_the_time_until_its_quota() {
 }
 
 #[test]
+fn the_quota_of_a_member_that_was_down_counts_too() {
+    let mut history = History::lasting(5 * SECOND);
+    for second in 0..5 {
+        let metrics = |quota_bytes| MemberMetrics { database_bytes: (7 + 3 * second) << 20, quota_bytes, ..MemberMetrics::default() };
+        history.metrics(0, 0, second, metrics(8 << 30));
+        history.metrics(1, u32::from(second >= 3), second, metrics(31 << 20));
+    }
+    let run = history.into_run();
+    let sentence = &run.report.result.member_remarks[0].sentence;
+    assert!(sentence.contains("m2 has to store the same data within a quota of 31 MiB, which it reaches in about 4 s"), "{sentence}");
+}
+
+#[test]
 fn leader_changes_are_elections_and_a_restart_is_none() {
     let mut history = History::lasting(10 * SECOND);
     assert_eq!(History::lasting(SECOND).into_run().decide("leader_changes below 1").outcome, Unknown);

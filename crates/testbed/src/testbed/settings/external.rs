@@ -52,8 +52,8 @@ pub struct External {
     /// The cluster-wide operations that the run may perform. By default, none are allowed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<Maintenance>,
-    /// The members' database quota, such as `"8GiB"`; a run and its clean-up stay below 90% of it. The default is the quota that a member reports, or else
-    /// etcd's 2 GiB, and a smaller reported quota always takes precedence.
+    /// The members' database quota, such as `"8GiB"`; a run and its clean-up stay below 90% of it. It is required if a member's quota cannot be read.
+    /// A smaller quota that a member reports always takes precedence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<Bound>,
     /// Leave the run's keys in the cluster when the run ends. Its leases are still revoked, which removes the keys that are attached to them.
