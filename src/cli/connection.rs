@@ -174,6 +174,7 @@ impl Connection {
             server_name: self.tls.server_name.clone(),
             user: self.credentials()?,
             readable: self.prefix.clone(),
+            ..Security::default()
         };
         security.check().map_err(Failure::usage)?;
         Ok(security)

@@ -120,7 +120,8 @@ pub(super) struct ExternalFlags {
     /// Allow these operations, which affect the whole cluster. `leases` lifts the limit on new leases per second
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Maintenance::ALL.map(|(name, _)| name)), requires = EXISTING)]
     allow: Vec<String>,
-    /// The members' database quota, such as 8GiB. A run stays below 90% of it [default: what the members report, or 2GiB]
+    /// The members' database quota, such as 8GiB. A run stays below 90% of it. It is required if a member's quota cannot be read
+    /// [default: what the members report]
     #[arg(long, value_name = "SIZE", requires = EXISTING)]
     quota: Option<String>,
     /// Leave the run's keys in the cluster afterwards

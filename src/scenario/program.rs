@@ -26,7 +26,7 @@ pub enum RunKind {
 }
 
 /// How `ticketcd exec` runs your program. Without a `shop` table, the only `load` settings that apply are `duration`,
-/// `ends_with_faults` and `housekeeping`.
+/// `ends_with_faults`, `ends_sold_out`, `in_flight_min` and `housekeeping`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Program {

@@ -107,7 +107,7 @@ mod verify;
 mod waivers;
 mod watches;
 mod web_shop;
-mod whole_test;
 mod web_shop_races;
+mod whole_test;
 mod workloads;
 mod wrapped_members;

@@ -250,9 +250,9 @@ pub(super) static WATCHES: Need = Need {
 };
 
 pub(super) static END_WITH_FAULTS: Need = Need {
-    holds: |scenario, _| scenario.load.ends_with_faults,
+    holds: |scenario, _| scenario.load.ends_with_faults || (scenario.load.ends_sold_out && !scenario.faults.is_empty()),
     keys: &[],
-    lack: "the load does not end with its faults",
+    lack: "the load does not wait for the end of its faults",
     remedy: "schedule a fault and set load.ends_with_faults = true, or remove this setting",
 };
 

@@ -236,7 +236,7 @@ impl fmt::Display for Stopped<'_> {
                 "The database reached its quota",
                 "raise --quota-backend-bytes or write less. To rehearse the recovery instead, add a fault with \
                  `inject.recover_nospace = {}`. If this is your own cluster, it rejects writes until you compact, \
-                 defragment and run `etcdctl alarm disarm`. If it does not report its quota, pass --quota next time",
+                 defragment and run `etcdctl alarm disarm`. If you passed --quota, check that no member's quota is smaller",
             ),
             EnvironmentFailure::OpenFiles => {
                 ("ticketcd reached the limit of open files", "raise the hard limit (ulimit -Hn), or use fewer connections (load.channels)")
