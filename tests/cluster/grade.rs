@@ -215,7 +215,7 @@ fn zips_are_unpacked_within_their_folders_and_none_stops_the_class() {
 fn a_run_that_fails_does_not_stop_the_class() {
     let directory = tempfile::tempdir().unwrap();
     // It takes the directory of the next run.
-    let greedy = BASH.replace("while", "mkdir -p out/b-1/taken\nwhile");
+    let greedy = BASH.replace("while", &format!("mkdir -p '{}/out/b-1/taken'\nwhile", directory.path().display()));
     write(&directory.path().join("class"), &[file("a.sh", &greedy), file("b.sh", BASH), file("c.sh", BASH)]);
     let output = grade(directory.path(), "class");
     output.expect_code(6);

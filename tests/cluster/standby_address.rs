@@ -90,8 +90,8 @@ impl Cluster {
     }
 
     fn run(&self, endpoints: &str) -> Ticketcd {
-        ticketcd(&["run", "kv", "--clients", "3", "--rate", "30", "--out", "run", "--endpoints", endpoints])
-            .set(&["load.warm_up=0s", "load.workload.kv={put=1,range=1,key_space_size=20}"])
+        ticketcd(&["run", "kv", "--clients", "3", "--out", "run", "--endpoints", endpoints])
+            .set(&["load.warm_up=0s", "load.arrivals={closed={think='50ms'}}", "load.workload.kv={put=1,range=1,key_space_size=20}"])
             .current_dir(self.directory.path())
             .env("TICKETCD_CACHE", self.directory.path().join("cache"))
             .stdin(Stdio::null())
@@ -121,7 +121,7 @@ async fn a_standby_is_not_audited_in_place_of_a_dead_member() {
         cluster.fail_over().await;
     };
     let (output, ()) = tokio::join!(run, failure);
-    output.expect_code(2).expect_unwrapped("m1");
+    output.expect_code(2).expect_unwrapped("gave up on m1");
     let result = read_json(&cluster.directory.path().join("run/result.json"));
     assert_ne!(find_check(&result, "recovery")["verdict"], "pass", "{output}");
     assert_eq!(cluster.keys_of_runs().await, Some(0), "any member can remove the keys: {output}");
