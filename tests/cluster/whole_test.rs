@@ -155,11 +155,11 @@ impl Request {
         let events: Vec<Event> = HistoryReader::open(&run.join("history.zst")).unwrap().map(Result::unwrap).collect();
         let result = read_json(&run.join("result.json"));
         let began =
-            |phase| events.iter().find_map(|event| matches!(event, Event::Phase(began) if began.phase == phase).then(|| event.time()));
+            |phase| events.iter().find_map(|event| matches!(event, Event::Phase(began) if began.phase == phase).then(|| event.time())?);
         let load_over = began(Phase::LoadOver).unwrap();
         let seconds = (load_over - began(Phase::Measurement).unwrap()) as f64 / 1e9;
         let is_injection = |event: &&Event| matches!(event, Event::Fault(fault) if matches!(fault.stage, FaultStage::Injected { .. }));
-        let injected = events.iter().filter(is_injection).filter(|event| event.time() < load_over).count();
+        let injected = events.iter().filter(is_injection).filter(|event| event.time() < Some(load_over)).count();
         let orders = events.iter().filter(|event| matches!(event, Event::OrderPlaced(_))).count();
 
         let mut missing = Vec::new();
