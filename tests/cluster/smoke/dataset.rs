@@ -209,6 +209,18 @@ async fn a_dataset_that_is_removed_while_it_is_written_is_not_reported_as_writte
 }
 
 #[tokio::test]
+async fn a_run_without_a_lease_keeps_its_prefix_until_it_has_recorded_its_end() {
+    let member = Member::start(&[]).await;
+    let target = target(&member).await;
+    let keys = Keyspace::new("p/");
+    let claim = Claim::stake(&keys, "r1", &target, false).await.unwrap();
+    assert!(matches!(Claim::stake(&keys, "r2", &target, false).await, Err(DatasetError::Running { .. })));
+    assert!(matches!(clean(&keys, &target, |_| ()).await, Err(DatasetError::MayBeRunning { .. })));
+    claim.mark_end(&target).await.unwrap();
+    assert_eq!(clean(&keys, &target, |_| ()).await, Ok(1));
+}
+
+#[tokio::test]
 async fn a_clean_up_makes_etcd_count_each_key_only_a_few_times() {
     const KEYS: usize = 60_000;
     let member = Member::start(&["--max-txn-ops=2000"]).await;
@@ -223,8 +235,6 @@ async fn a_clean_up_makes_etcd_count_each_key_only_a_few_times() {
         let txn = Request::Txn(Txn { success: (0..2_000).map(put).collect(), ..Txn::default() });
         assert!(matches!(target.clients[0].call(&txn, TIMEOUT).await, CallOutcome::Ok(_)));
     }
-    let prefix = "p/".to_owned();
-    assert_eq!(Claim::stake(&keys, "r2", &target, false).await.err(), Some(DatasetError::Running { prefix }));
     claim.mark_end(&target).await.unwrap();
     assert_eq!(clean(&keys, &target, |_| ()).await, Ok(KEYS + 1), "the marker is removed too");
     assert!(everything(&target).await.is_empty());
