@@ -232,7 +232,7 @@ fn warn(warning: impl Display) {
 pub(super) struct NamedQuota {
     /// The members' database quota, such as 8GiB. It is required if a member's quota cannot be read [default: what the members report]
     #[arg(long = "quota", id = "quota", value_name = "SIZE", value_parser = quota_bytes)]
-    bytes: Option<u64>,
+    pub(super) bytes: Option<u64>,
 }
 
 fn quota_bytes(text: &str) -> Result<u64, String> {

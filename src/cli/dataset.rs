@@ -19,7 +19,7 @@ use ticketcd_client::space::{Plan, tombstone_bytes};
 use ticketcd_history::impact::ForeignKeys;
 use ticketcd_load::workload::OVERHEAD_BYTES;
 use ticketcd_model::Keyspace;
-use ticketcd_report::numbers::{count, counted, size};
+use ticketcd_report::numbers::{count, size};
 use ticketcd_report::summary;
 use ticketcd_shop::dataset::{self, CleanUp, Dataset, DatasetError, Entry, LoadOptions, Loaded, Progress, Removed, Target, Verified};
 use tokio_util::sync::CancellationToken;
@@ -275,7 +275,10 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
 async fn remove(clean_up: &mut CleanUp<'_>, is_confirmed: bool) -> Result<Result<(), DatasetError>, Failure> {
     if !is_confirmed {
         let doubt = match clean_up.remove_all(reporter("Removing")).await {
-            Ok(()) if clean_up.unproven().count > 0 => describe_unproven(clean_up),
+            Ok(()) => match clean_up.describe_unproven() {
+                Some(doubt) => doubt,
+                None => return Ok(Ok(())),
+            },
             Err(DatasetError::MayBeRunning { .. }) => {
                 "The run under this prefix has not recorded its end, and this store has no leases that could show whether it is still \
                  going on."
@@ -290,19 +293,6 @@ async fn remove(clean_up: &mut CleanUp<'_>, is_confirmed: bool) -> Result<Result
     }
     clean_up.confirm();
     Ok(clean_up.remove_all(reporter("Removing")).await)
-}
-
-fn describe_unproven(clean_up: &CleanUp<'_>) -> String {
-    let unproven = clean_up.unproven();
-    let more = if unproven.count > unproven.examples.len() as u64 { ", …" } else { "" };
-    let others = clean_up.foreign_keys(None).map_or(0, |foreign| foreign.count).saturating_sub(unproven.count);
-    let origin = if others > 0 {
-        format!("The prefix also has {} that ticketcd did not write, so the likeness may be a coincidence.", counted(others, "key"))
-    } else {
-        "An earlier version of ticketcd may have written them, or another application.".to_owned()
-    };
-    let keys = counted(unproven.count, "key");
-    format!("Found {keys} with ticketcd's names and values, but without a marker: {}{more}. {origin}", unproven.examples.join(", "))
 }
 
 /// Asks on a terminal; elsewhere nobody can answer.

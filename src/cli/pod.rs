@@ -8,9 +8,11 @@ use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
+use ticketcd_base::settings::units::Bound;
 use ticketcd_testbed::net::control;
 use ticketcd_testbed::testbed::kubernetes::{CONTROL_PORT, UNUSED_TIMEOUT, supervisor};
 
+use super::connection::NamedQuota;
 use super::{Exit, Failure, block_on, cannot};
 use crate::drivers::{self, Connection};
 use crate::run::kubernetes;
@@ -33,6 +35,11 @@ pub(super) enum Command {
         /// Prefix of the keys
         #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
         prefix: String,
+        #[command(flatten)]
+        quota: NamedQuota,
+        /// Also remove keys that look like ticketcd's but have no marker, such as those of an earlier version
+        #[arg(long)]
+        yes: bool,
         /// The run's scenario.toml, which names the cluster
         scenario: PathBuf,
     },
@@ -66,16 +73,17 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
         Command::Install { directory } => supervisor::install(&directory).map_err(failed("install the supervisor"))?,
         Command::Member(listen) => supervisor::serve(listen.await_coordinator()?).map_err(failed("supervise etcd"))?,
         Command::Driver(listen) => return drive(Connection::Pod(listen.await_coordinator()?)),
-        Command::Clean { prefix, scenario } => return clean(prefix, &scenario),
+        Command::Clean { prefix, quota, yes, scenario } => return clean(prefix, &quota, yes, &scenario),
     }
     Ok(Exit::PASS)
 }
 
-fn clean(prefix: String, file: &Path) -> Result<Exit, Failure> {
+fn clean(prefix: String, quota: &NamedQuota, is_confirmed: bool, file: &Path) -> Result<Exit, Failure> {
     let text = fs::read_to_string(file).map_err(cannot(Failure::Usage, format!("read {}", file.display())))?;
     let scenario = scenario::parse(&file.to_string_lossy(), &text).map_err(Failure::usage)?;
+    let quota = quota.bytes.map(|bytes| Bound::Size(bytes as f64));
     block_on(async {
-        kubernetes::clean(&scenario, prefix).await?;
+        kubernetes::clean(&scenario, prefix, quota, is_confirmed).await?;
         Ok(Exit::PASS)
     })
 }

@@ -10,6 +10,7 @@ use std::thread;
 use std::time::Instant;
 
 use ticketcd_base::printable;
+use ticketcd_base::settings::units::Bound;
 use ticketcd_base::terminal::announce;
 use ticketcd_history::run_info::{EtcdInfo, PodInfo};
 use ticketcd_history::{MemberIndex, io_reason};
@@ -83,10 +84,11 @@ pub(in crate::run) async fn describe(scenario: &Scenario) -> Result<Prepared, Ru
 }
 
 /// Removes the keys below a prefix from the existing cluster of a scenario. It takes a pod: only that reaches the members and has the Secret.
+/// `quota` replaces the scenario's, and `is_confirmed` includes the keys that no marker vouches for.
 ///
 /// # Errors
 /// When the scenario names no such cluster, or the keys could not be removed.
-pub async fn clean(scenario: &Scenario, prefix: String) -> Result<(), RunError> {
+pub async fn clean(scenario: &Scenario, prefix: String, quota: Option<Bound>, is_confirmed: bool) -> Result<(), RunError> {
     let mut cluster = scenario.cluster.clone();
     if !cluster.exists() || cluster.backend.coordinator_site() != CoordinatorSite::Pod {
         return Err(RunError::Refused(
@@ -95,8 +97,9 @@ pub async fn clean(scenario: &Scenario, prefix: String) -> Result<(), RunError> 
     }
     let external = cluster.external.get_or_insert_default();
     external.prefix = Some(prefix);
+    external.quota = quota.or(external.quota);
     external.allow.clear();
-    without_run(&scenario.name, cluster, Job::Clean).await.map(drop)
+    without_run(&scenario.name, cluster, Job::Clean { is_confirmed }).await.map(drop)
 }
 
 /// Starts the pods of a cluster for a job that records nothing.

@@ -225,7 +225,7 @@ async fn execute(
         Job::Describe => {
             return launcher.send(&FromCoordinator::Etcd(prepared.etcd())).map_err(|error| RunError::NotCarriedOut(error.to_string()));
         }
-        Job::Clean => return clean(&prepared, interrupted).await,
+        Job::Clean { is_confirmed } => return clean(&prepared, is_confirmed, interrupted).await,
         Job::RunAlone | Job::RunOneOfMany => {}
     }
     let Layout { coordinator: address, token, drivers, .. } = layout;
@@ -235,15 +235,23 @@ async fn execute(
 }
 
 /// Removes ticketcd's keys and leases under the prefix that the settings name.
-async fn clean(prepared: &Prepared, interrupted: CancellationToken) -> Result<(), RunError> {
+async fn clean(prepared: &Prepared, is_confirmed: bool, interrupted: CancellationToken) -> Result<(), RunError> {
     let keys = Keyspace::new(prepared.prefix(""));
     let clients = prepared.existing_clients().await?;
     let account = Account::open(&clients, prepared.external().and_then(|settings| settings.quota_bytes()), Plan::Finish).await;
+    account.require_quota().map_err(|error| RunError::Refused(error.to_string()))?;
     account.unprotected().iter().for_each(|gap| tracing::warn!("{gap}"));
     let target = target(clients, account.unrecorded_sink(), interrupted);
     let mut clean_up = dataset::CleanUp::new(&keys, &target);
+    if is_confirmed {
+        clean_up.confirm();
+    }
     clean_up.remove_all(|_| {}).await.map_err(|error| RunError::NotCarriedOut(error.to_string()))?;
     announce(&format!("Removed {} under {}.", clean_up.removed, keys.prefix()));
+    // The pod has no terminal on which it could ask.
+    if let Some(doubt) = clean_up.describe_unproven() {
+        return Err(RunError::Refused(format!("{doubt} If you are sure that nobody needs them, pass --yes")));
+    }
     // The pod's addresses and files are of no use to the user, so the command has no flags.
     if let Some(foreign) = clean_up.foreign_keys(Some("etcdctl")) {
         note(summary::foreign_keys(&foreign, Screen::of_stderr()).trim_end());

@@ -43,8 +43,10 @@ pub(super) struct Order {
 pub(super) enum Job {
     /// Only report the cluster's etcd.
     Describe,
-    /// Only remove the keys below the prefix of the scenario.
-    Clean,
+    /// Only remove the keys below the prefix of the scenario. If the user has confirmed it, that includes those without a marker.
+    Clean {
+        is_confirmed: bool,
+    },
     /// A run that shows its progress.
     RunAlone,
     RunOneOfMany,

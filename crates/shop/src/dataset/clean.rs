@@ -8,7 +8,7 @@ use ticketcd_base::printable::{self, shell};
 use ticketcd_client::etcd::InvalidResponse;
 use ticketcd_client::etcd::audit::Cursor;
 use ticketcd_history::impact::ForeignKeys;
-use ticketcd_history::quantity::keys_and_leases;
+use ticketcd_history::quantity::{counted, keys_and_leases};
 use ticketcd_history::request::{KeyValue, Range};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::Keyspace;
@@ -91,15 +91,27 @@ impl<'a> CleanUp<'a> {
         self.is_of_own_run = true;
     }
 
-    /// Takes the user's word for what no marker or lease can show: that the [`unproven`](Self::unproven) keys are ours, and that a run
+    /// Takes the user's word for what no marker or lease can show: that the [unproven](Self::describe_unproven) keys are ours, and that a run
     /// without a heartbeat has ended. A run that shows that it is alive is still left alone.
     pub fn confirm(&mut self) {
         self.ownership.is_confirmed = true;
     }
 
-    /// The keys that were left although they look like ours, because no marker vouches for them.
-    pub fn unproven(&self) -> &ForeignKeys {
-        &self.unproven
+    /// Sentences about the keys that were left although they look like ours, because no marker vouches for them.
+    pub fn describe_unproven(&self) -> Option<String> {
+        let ForeignKeys { count, examples, .. } = &self.unproven;
+        if *count == 0 {
+            return None;
+        }
+        let more = if *count > examples.len() as u64 { ", …" } else { "." };
+        let origin = match self.foreign.count.saturating_sub(*count) {
+            0 => "An earlier version of ticketcd may have written them, or another application.".to_owned(),
+            others => {
+                format!("The prefix also has {} that ticketcd did not write, so the likeness may be a coincidence.", counted(others, "key"))
+            }
+        };
+        let keys = counted(*count, "key");
+        Some(format!("Found {keys} with ticketcd's names and values, but without a marker: {}{more} {origin}", examples.join(", ")))
     }
 
     /// The longer prefixes that were left alone, because each has a run or a shop of its own.

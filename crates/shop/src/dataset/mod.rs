@@ -87,7 +87,7 @@ pub enum DatasetError {
     Running { prefix: String },
     #[error(
         "the run under the prefix {prefix:?} has not recorded its end, and this store has no leases that could show whether it is still \
-             going on. Nothing was removed. If you are sure that the run has ended, use `ticketcd dataset clean --yes` on that prefix"
+             going on. Nothing was removed. If you are sure that the run has ended, clean up that prefix with --yes, as in `ticketcd dataset clean --yes`"
     )]
     MayBeRunning { prefix: String },
     /// Removing needs a prefix, because an empty one is more likely an unset variable than a choice.
