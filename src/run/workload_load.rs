@@ -12,7 +12,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_load::settings::Load as LoadSettings;
 use ticketcd_load::workload::{ActiveWorkload, SeedError, Started, WorkloadContext, WorkloadPlan};
-use ticketcd_load::{BackgroundClients, BoxOffice, Load, LoadGenerator, Share, ShopWorkload, Workers, balancer};
+use ticketcd_load::{BackgroundClients, BoxOffice, LastCall, Load, LoadGenerator, Share, ShopWorkload, Workers, balancer};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::{Shop, Supervision};
 use ticketcd_testbed::fault::Instances;
@@ -41,6 +41,9 @@ pub(super) struct WorkloadLoad<'run> {
     outcomes: Outcomes,
     measurement_began: Nanos,
     sale: Option<RunningShop>,
+    /// The orders that follow the load of a script that reserves, and their client.
+    last_call: Option<(Arc<LastCall>, RecordingClient)>,
+    stop: CancellationToken,
     /// Cancelled when the teacher ends the class's current round.
     round_ended: Option<CancellationToken>,
 }
@@ -72,6 +75,7 @@ impl<'run> WorkloadLoad<'run> {
         let Some(background) = unless_stopped(open_background(context, clients).await)? else { return Ok(None) };
         let shop = ShopWorkload::downcast(&*workload);
         let sale = shop.map(|shop| RunningShop::open(context, clients, shop.shop().clone(), shop.catalogue()));
+        let last_call = shop.and_then(ShopWorkload::last_call);
         if let Some((shop, gate)) = shop.zip(context.setup.gate.clone()) {
             shop.sell_through(gate);
         }
@@ -113,6 +117,8 @@ impl<'run> WorkloadLoad<'run> {
             outcomes,
             measurement_began: context.sink.now(),
             sale,
+            last_call: last_call.map(|last_call| (last_call, shop_client(context, clients))),
+            stop: context.stop.clone(),
             round_ended,
         }))
     }
@@ -163,6 +169,9 @@ impl LoadSource for WorkloadLoad<'_> {
     }
 
     async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason> {
+        if let Some((last_call, client)) = self.last_call {
+            last_call.make(client, &self.stop).await;
+        }
         self.load.close().await;
         if let Some(background) = self.background {
             background.close().await;

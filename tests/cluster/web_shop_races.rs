@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{Output, find_check, read_json, ticketcd};
+use crate::support::{Output, Until, find_check, read_json, ticketcd};
 
 const SHOP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/crowd_shop.py");
 const SCENARIO: &str = r#"
@@ -60,6 +60,19 @@ fn a_lone_order_after_the_load_proves_a_false_sell_out() {
     let broken = Sale::run("stops-early", 20, NO_LIMIT, &[]);
     broken.expect_anomaly("answers", "false_sold_out");
     assert_eq!(broken.result()["load"]["offered"], 80, "the lone order is not part of the load");
+}
+
+#[test]
+fn a_lone_order_also_proves_it_of_a_script_that_reserves() {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/keeps_the_last_ticket.py");
+    let directory = tempfile::tempdir().unwrap();
+    let scenario = format!(
+        "name = 'script'\ncluster.members = 1\ndataset = {{ events = 1, ticket_types = 1, stock = 3 }}\n\
+         load = {{ buyers = 4, quantity_max = 1, strategy.command = {{ run = ['python3', '{script}'], timeout = '30s', reserves_for = '2s' }} }}"
+    );
+    fs::write(directory.path().join("script.toml"), scenario).unwrap();
+    let output = ticketcd(&["run", "script.toml", "--out", "run"]).until(Until::Operations(20)).current_dir(directory.path()).run();
+    Sale { directory, output }.expect_anomaly("answers", "false_sold_out");
 }
 
 #[test]

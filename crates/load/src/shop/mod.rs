@@ -2,6 +2,7 @@
 
 mod box_office;
 mod crowds;
+mod last_call;
 mod order_generator;
 mod settings;
 mod watch_workload;
@@ -13,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 pub use box_office::{BoxOffice, Wish};
+pub use last_call::LastCall;
 pub use order_generator::OrderGenerator;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -54,6 +56,8 @@ pub struct ShopWorkload {
     has_cancellations: bool,
     order_generator: OrderGenerator,
     crowds: Option<Crowds>,
+    /// Present if a script sells, and reserves tickets first.
+    last_call: Option<Arc<LastCall>>,
     mix: Weights,
     purchase_reads: ReadMode,
     query_reads: ReadMode,
@@ -79,6 +83,7 @@ impl ShopWorkload {
             has_cancellations: mix.cancel > 0,
             order_generator,
             crowds: None,
+            last_call: None,
             mix: operation_weights(mix),
             purchase_reads: strategy.read(),
             query_reads: queries.read,
@@ -98,6 +103,10 @@ impl ShopWorkload {
 
     pub fn shop(&self) -> &Shop {
         &self.shop
+    }
+
+    pub fn last_call(&self) -> Option<Arc<LastCall>> {
+        self.last_call.clone()
     }
 
     /// The events and tickets that are for sale.
@@ -245,6 +254,9 @@ impl Buyer {
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
         let restore_count = sink.restore_count();
         let result = shared.shop.buy(&mut self.client, &mut self.state, &order).await;
+        if let Some(last_call) = &shared.last_call {
+            last_call.note(&order, &result.outcome);
+        }
         if let OrderOutcome::Sold { revision } = result.outcome {
             self.last_purchase = Some(LastPurchase { revision, restore_count });
             if shared.has_cancellations {

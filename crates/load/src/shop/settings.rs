@@ -12,7 +12,7 @@ use ticketcd_shop::dataset::{self, Catalogue, Dataset, DatasetError, LoadOptions
 use ticketcd_shop::shop::purchase::LISTED_SEATS_MAX;
 use ticketcd_shop::shop::{Shop, StrategyContext};
 
-use super::{Crowds, OrderGenerator, PAGE_SEATS, ShopWorkload, Strategy, WatchWorkload};
+use super::{Crowds, LastCall, OrderGenerator, PAGE_SEATS, ShopWorkload, Strategy, WatchWorkload};
 use crate::worker::Pending;
 use crate::workload::{
     ActiveWorkload, Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, SeedError, Space, Started, WorkloadContext,
@@ -109,10 +109,14 @@ impl ShopSettings<'_> {
         shop: Shop,
         catalogue: &Catalogue,
     ) -> Box<dyn ActiveWorkload> {
+        Box::new(self.shop_workload(plan, watches, shop, catalogue))
+    }
+
+    fn shop_workload(&self, plan: &WorkloadPlan<'_>, watches: Option<Watches>, shop: Shop, catalogue: &Catalogue) -> ShopWorkload {
         let order_generator = OrderGenerator::new(*self, plan.dataset.popularity, catalogue);
         let watches = watches.map(|watches| WatchWorkload::new(watches, plan.housekeeping));
         let crowds = Crowds::new(catalogue, plan.seed, self.buyers, plan.duration);
-        Box::new(ShopWorkload { crowds, ..ShopWorkload::new(*self, plan.seed, shop, order_generator, watches) })
+        ShopWorkload { crowds, ..ShopWorkload::new(*self, plan.seed, shop, order_generator, watches) }
     }
 }
 
@@ -225,7 +229,10 @@ impl WorkloadSettings for ShopSettings<'_> {
             let mut client = seeding_client(target);
             shop.prepare(&mut client, &events).await.map_err(SeedError::Prepare)?;
             client.close().await;
-            Ok(self.workload(&context.plan, context.watches.clone(), shop, &catalogue))
+            let reserves_for = if let Strategy::Command(script) = self.strategy { script.reserves_for } else { None };
+            let last_call = reserves_for.map(|lasts| Arc::new(LastCall::new(self.open_shop(context), lasts.0, self.buyers, &catalogue)));
+            let workload = self.shop_workload(&context.plan, context.watches.clone(), shop, &catalogue);
+            Ok(Box::new(ShopWorkload { last_call, ..workload }) as Box<dyn ActiveWorkload>)
         })
     }
 

@@ -3,6 +3,7 @@
 //! Everything goes through a [`RecordingClient`], so that each request is in the record before it is sent.
 
 pub mod cancel;
+pub mod claims;
 pub mod purchase;
 pub mod queries;
 mod requests;

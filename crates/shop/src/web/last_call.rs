@@ -5,69 +5,20 @@
 use std::time::Duration;
 
 use itertools::Itertools as _;
-use parking_lot::Mutex;
 use ticketcd_history::OrderKey;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::web_shop::{OfferIndex, WebShopEvent};
+use ticketcd_history::web_shop::WebShopEvent;
 use tokio::time::sleep;
 
 use super::template::Values;
 use super::{PATIENT, WebShop};
 use crate::shop::Order;
+use crate::shop::claims::Refusal;
 
 /// A user may have reached a limit, and an instance may be down, so other buyers try too.
 const BUYERS_MAX: usize = 4;
 const PAUSE: Duration = Duration::from_secs(1);
-
-/// What the shop has said about each ticket type.
-#[derive(Debug)]
-pub(super) struct Claims(Mutex<Vec<Claim>>);
-
-#[derive(Debug)]
-struct Claim {
-    unconfirmed: i64,
-    /// The smallest order that was refused as sold out, and among those the latest.
-    refusal: Option<Refusal>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct Refusal {
-    quantity: i64,
-    buyer: usize,
-}
-
-impl Claims {
-    pub(super) fn new(totals: impl Iterator<Item = i64>) -> Self {
-        Self(Mutex::new(totals.map(|total| Claim { unconfirmed: total, refusal: None }).collect()))
-    }
-
-    pub(super) fn note_sale(&self, lines: &[(OfferIndex, i64)]) {
-        let mut claims = self.0.lock();
-        for (offer, quantity) in lines {
-            claims[*offer as usize].unconfirmed -= quantity;
-        }
-    }
-
-    pub(super) fn note_sold_out(&self, lines: &[(OfferIndex, i64)], buyer: usize) {
-        let mut claims = self.0.lock();
-        // One ticket type that has run out explains the refusal of the whole order.
-        if lines.iter().any(|(offer, quantity)| claims[*offer as usize].unconfirmed < *quantity) {
-            return;
-        }
-        for &(offer, quantity) in lines {
-            let refusal = &mut claims[offer as usize].refusal;
-            if refusal.is_none_or(|earlier| quantity <= earlier.quantity) {
-                *refusal = Some(Refusal { quantity, buyer });
-            }
-        }
-    }
-
-    /// For each ticket type, the refusal that its confirmations don't explain.
-    fn unexplained(&self) -> Vec<Option<Refusal>> {
-        self.0.lock().iter().map(|claim| claim.refusal.filter(|refusal| refusal.quantity <= claim.unconfirmed)).collect()
-    }
-}
 
 impl WebShop {
     /// Whether [`Self::make_last_call`] has anything to ask for.
@@ -137,22 +88,4 @@ impl WebShop {
 
 fn is_about_stock(outcome: &OrderOutcome) -> bool {
     matches!(outcome, OrderOutcome::Sold { .. } | OrderOutcome::Accepted | OrderOutcome::SoldOut)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_refusal_that_the_confirmations_do_not_explain_is_tried_again() {
-        let claims = Claims::new([3, 3].into_iter());
-        claims.note_sold_out(&[(0, 2)], 7);
-        claims.note_sold_out(&[(0, 3)], 8);
-        assert_eq!(claims.unexplained(), [Some(Refusal { quantity: 2, buyer: 7 }), None]);
-        claims.note_sale(&[(0, 2)]);
-        claims.note_sold_out(&[(0, 2), (1, 1)], 9);
-        assert_eq!(claims.unexplained(), [None, None]);
-        claims.note_sold_out(&[(0, 1), (1, 1)], 9);
-        assert_eq!(claims.unexplained(), [Some(Refusal { quantity: 1, buyer: 9 }); 2]);
-    }
 }

@@ -33,7 +33,6 @@ use tokio::sync::Mutex;
 pub use self::api::Api;
 use self::browser::Limits;
 use self::buying::{Buyer, OrderForm};
-use self::last_call::Claims;
 use self::limit_race::LimitRace;
 pub use self::opening::Opening;
 use self::response::Patterns;
@@ -44,6 +43,7 @@ pub use self::setup::{Setup, Unsuitable};
 use self::template::Named;
 use self::trial::FirstSale;
 use crate::dataset::Catalogue;
+use crate::shop::claims::Claims;
 
 /// For the requests before and after the sale, of which only a few are in flight at a time.
 const PATIENT: Limits = Limits { time: Duration::from_secs(15), response_bytes: 32 << 20, reuses_connection: false };

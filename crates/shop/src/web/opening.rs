@@ -15,13 +15,13 @@ use tokio::time::{Instant, sleep};
 
 use super::browser::Limits;
 use super::buying::{Buyer, OrderForm};
-use super::last_call::Claims;
 use super::limit_race::LimitRace;
 use super::service::Service;
 use super::session::{Mismatch, Session, Visitor};
 use super::setup::Setup;
 use super::template::{Line, OF_EVENT, Values, as_text, named};
 use super::{OnSale, PATIENT, WebShop};
+use crate::shop::claims::Claims;
 
 /// Thousands of buyers may receive a response at once.
 pub(super) const RESPONSE_BYTES_MAX: usize = 256 << 10;
