@@ -249,6 +249,13 @@ pub(super) static WATCHES: Need = Need {
     remedy: "give `watch` a weight, or remove this setting",
 };
 
+pub(super) static SCHEDULED_FAULTS: Need = Need {
+    holds: |scenario, _| !scenario.faults.is_empty(),
+    keys: &["fault"],
+    lack: "the scenario has no scheduled fault",
+    remedy: "schedule a fault and give the load no total, or remove this setting",
+};
+
 pub(super) static END_WITH_FAULTS: Need = Need {
     holds: |scenario, _| scenario.load.ends_with_faults || (scenario.load.ends_sold_out && !scenario.faults.is_empty()),
     keys: &[],

@@ -52,7 +52,8 @@ pub(super) static ROWS: &[Row] = &[
     read_if(SELLING, &needs::STOCK_PER_TYPE, &["dataset.stock.*"]),
     read_if(ORDERING, &needs::GENERATED_POPULARITY, &["dataset.popularity.*"]),
 
-    read_by(ALL, &["load", "load.duration", "load.ends_with_faults", "load.in_flight_min"]),
+    read_by(ALL, &["load", "load.duration", "load.in_flight_min"]),
+    read_if(ALL, &needs::SCHEDULED_FAULTS, &["load.ends_with_faults"]),
     read_by(ALL, &["load.housekeeping", "load.housekeeping.compact_every", "load.housekeeping.defragment_every", "load.housekeeping.optional"]),
     read_if(ALL, &needs::COMPACTION, &["load.housekeeping.keep_revisions"]),
     read_by(SELLING, &["load.ends_sold_out"]),

@@ -15,7 +15,8 @@ use Command::{Exec, Run};
 
 fn loaded(command: Command, name_or_path: &str, flags: &[&str]) -> Result<Scenario, String> {
     let flags = Override::parse_all(&flags.iter().map(ToString::to_string).collect::<Vec<_>>()).unwrap();
-    let result = if command == Exec { load_for_exec(name_or_path, &flags, |_| {}) } else { load_with(name_or_path, &flags) };
+    let as_exec = |scenario: &mut Scenario| scenario.load.ends_with_faults &= !scenario.faults.is_empty();
+    let result = if command == Exec { load_for_exec(name_or_path, &flags, as_exec) } else { load_with(name_or_path, &flags) };
     result.map_err(|error| error.to_string())
 }
 
@@ -57,6 +58,7 @@ fn an_ignored_setting_is_refused_in_the_file_and_as_a_flag() {
         (Exec, "", "program.recovery_time", "'9s'"),
         (Exec, SHOP, "load.buyers_per_user", "2"),
         (Exec, SHOP, "load.channels", "2"),
+        (Exec, SHOP, "load.ends_with_faults", "true"),
         (Exec, SHOP, "load.quantity_max", "4"),
         (Exec, SHOP, "load.types_max", "2"),
         (Exec, SHOP, "shop.amounts_in_cents", "true"),
@@ -123,13 +125,13 @@ fn an_objective_needs_a_load_that_yields_its_metric() {
         (Run, "kv", "purchase.response.p99"),
         (Run, "kv", "list.response.p99"),
         (Run, "kv", "grant.response.p99"),
-        (Run, "kv", "outage.read.max"),
         (Run, "rush", "members.put.service.max"),
         (Exec, "exec-shop", "purchase.response.p99"),
         (Exec, "exec-web", "txn.response.p99"),
     ] {
         assert!(with(command, name, metric).unwrap_err().contains("cannot be measured"), "{name}: {metric}");
     }
+    assert!(loaded(Run, "kv", &["load.workload.kv.only=put"]).unwrap().abort_if("outage.read.max>1s").is_err());
     with(Exec, "exec", "txn.response.p99").unwrap();
     with(Exec, "exec-web", "purchase.sold.response.p99").unwrap();
 }
