@@ -78,11 +78,17 @@ fn a_lone_order_also_proves_it_of_a_script_that_reserves() {
 #[test]
 fn a_limit_per_user_is_raced() {
     let settings = ["shop.limit_per_user=1"];
-    Sale::run("checks-early", 40, 1, &settings).expect_anomaly("answers", "limit_exceeded");
+    // There are too few tickets for a race before the load.
+    Sale::run("checks-early", 3, 1, &settings).expect_anomaly("answers", "limit_exceeded");
     let correct = Sale::run("none", 40, 1, &settings);
     assert!(!correct.output.expect_code(0).expect_stdout("16 of 40 sold").unwrapped().contains("per user"), "{}", correct.output);
-    let alone = Sale::run("checks-early", 40, 2, &["load.buyers=1", "load.total=2", "shop.limit_per_user=2"]);
-    alone.output.expect_code(0).expect_unwrapped("the limit per user under concurrent orders");
+}
+
+#[test]
+fn a_limit_that_the_load_cannot_race_is_raced_before_it_or_does_not_pass() {
+    let alone = |stock| Sale::run("checks-early", stock, 3, &["load.buyers=1", "load.total=1", "shop.limit_per_user=3"]);
+    alone(40).expect_anomaly("answers", "limit_exceeded");
+    alone(5).output.expect_code(2).expect_unwrapped("shop.limit_per_user was not tested");
 }
 
 #[test]
@@ -101,12 +107,12 @@ fn without_a_trial_order_a_wrong_description_still_accuses_nobody() {
 fn a_queue_that_is_to_sell_out_passes_only_if_it_does_and_its_export_has_what_it_sold() {
     let run = |quirk, field: &str| {
         let list = format!("shop.orders={{ request.route = 'GET /orders', each.json = '', {field}.json = '{field}', complete = true }}");
-        Sale::run(quirk, 20, NO_LIMIT, &["shop.buy.accepted=[{ status = 202 }]", "load.ends_sold_out=true", &list])
+        Sale::run(quirk, 21, NO_LIMIT, &["shop.buy.accepted=[{ status = 202 }]", "load.ends_sold_out=true", &list])
     };
     let stalled = run("queue-stalls", "key");
-    stalled.output.expect_code(2).expect_unwrapped("did not sell out: it ended with 15 of 20 tickets sold");
-    assert_eq!(stalled.exported_revenue(), 150.0);
+    stalled.output.expect_code(2).expect_unwrapped("did not sell out: it ended with 16 of 21 tickets sold");
+    assert_eq!(stalled.exported_revenue(), 160.0);
     let correct = run("queue", "user");
     correct.output.expect_code(0);
-    assert_eq!(correct.exported_revenue(), 200.0);
+    assert_eq!(correct.exported_revenue(), 210.0);
 }

@@ -12,7 +12,7 @@ use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::program::ProgramStop;
 use ticketcd_load::{LoadGenerator, ShopSettings};
 use ticketcd_shop::shop::Shop;
-use ticketcd_shop::web::{Mismatch, Opening, Setup, WebShop};
+use ticketcd_shop::web::{LastCall, Mismatch, Opening, Setup, WebShop};
 use ticketcd_testbed::fault::Instances;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -103,15 +103,15 @@ async fn examine(context: &RunContext<'_>, shop: &WebShop) {
     if !(needs_last_call || shop.has_books()) || !comes_to_rest().await {
         return;
     }
-    if needs_last_call && shop.make_last_call().await {
+    let last_call = if needs_last_call { shop.make_last_call().await } else { LastCall::default() };
+    if last_call.may_have_sold {
         reservations_end().await;
         if !comes_to_rest().await {
             return;
         }
     }
-    if shop.has_books() {
-        shop.read_books().await.unwrap_or_else(|mismatch| show(&mismatch));
-    }
+    let left = if shop.has_books() { shop.read_books().await.inspect_err(show).unwrap_or_default() } else { Vec::new() };
+    shop.settle_last_call(&last_call, &left).await;
 }
 
 fn show(mismatch: &Mismatch) {

@@ -1,17 +1,28 @@
 //! Which of a shop's "sold out" responses its sales don't explain. Those tickets are asked for once more after the load.
 
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
 use ticketcd_history::web_shop::OfferIndex;
 
-/// What the shop has said about each ticket type.
+/// What the shop has said about its ticket types.
 #[derive(Debug)]
-pub struct Claims(Mutex<Vec<Claim>>);
+pub struct Claims(Mutex<State>);
 
 #[derive(Debug)]
-struct Claim {
-    unconfirmed: i64,
-    /// The smallest order that was refused as sold out, and among those the latest.
-    refusal: Option<Refusal>,
+struct State {
+    /// For each ticket type, the tickets that were not confirmed to anybody, and how many of them unsettled orders asked for.
+    unconfirmed: Vec<i64>,
+    unsettled: Vec<i64>,
+    /// The lines of the orders that were refused as sold out, each with the latest buyer who was told so.
+    refused: BTreeMap<Vec<(OfferIndex, i64)>, usize>,
+}
+
+impl State {
+    /// One ticket type that has run out explains the refusal of the whole order.
+    fn explains(&self, lines: &[(OfferIndex, i64)]) -> bool {
+        lines.iter().any(|(offer, quantity)| self.unconfirmed[*offer as usize] < *quantity)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -22,33 +33,52 @@ pub struct Refusal {
 
 impl Claims {
     pub fn new(totals: impl Iterator<Item = i64>) -> Self {
-        Self(Mutex::new(totals.map(|total| Claim { unconfirmed: total, refusal: None }).collect()))
+        let unconfirmed: Vec<i64> = totals.collect();
+        Self(Mutex::new(State { unsettled: vec![0; unconfirmed.len()], unconfirmed, refused: BTreeMap::new() }))
     }
 
     pub fn note_sale(&self, lines: &[(OfferIndex, i64)]) {
-        let mut claims = self.0.lock();
+        let mut state = self.0.lock();
         for (offer, quantity) in lines {
-            claims[*offer as usize].unconfirmed -= quantity;
+            state.unconfirmed[*offer as usize] -= quantity;
+        }
+    }
+
+    /// Notes an order that may or may not have been sold.
+    pub fn note_unsettled(&self, lines: &[(OfferIndex, i64)]) {
+        let mut state = self.0.lock();
+        for (offer, quantity) in lines {
+            state.unsettled[*offer as usize] += quantity;
         }
     }
 
     pub fn note_sold_out(&self, lines: &[(OfferIndex, i64)], buyer: usize) {
-        let mut claims = self.0.lock();
-        // One ticket type that has run out explains the refusal of the whole order.
-        if lines.iter().any(|(offer, quantity)| claims[*offer as usize].unconfirmed < *quantity) {
-            return;
-        }
-        for &(offer, quantity) in lines {
-            let refusal = &mut claims[offer as usize].refusal;
-            if refusal.is_none_or(|earlier| quantity <= earlier.quantity) {
-                *refusal = Some(Refusal { quantity, buyer });
-            }
+        let mut state = self.0.lock();
+        if !state.explains(lines) {
+            state.refused.insert(lines.to_vec(), buyer);
         }
     }
 
-    /// For each ticket type, the refusal that its confirmations don't explain.
+    /// For each ticket type, the smallest refusal that the confirmations don't explain. A refusal often overtakes the confirmation that
+    /// explains it, so this can be told only at the end.
     pub fn unexplained(&self) -> Vec<Option<Refusal>> {
-        self.0.lock().iter().map(|claim| claim.refusal.filter(|refusal| refusal.quantity <= claim.unconfirmed)).collect()
+        let state = self.0.lock();
+        let mut smallest: Vec<Option<Refusal>> = vec![None; state.unconfirmed.len()];
+        for (lines, &buyer) in state.refused.iter().filter(|(lines, _)| !state.explains(lines)) {
+            for &(offer, quantity) in lines {
+                let refusal = &mut smallest[offer as usize];
+                if refusal.is_none_or(|other| quantity < other.quantity) {
+                    *refusal = Some(Refusal { quantity, buyer });
+                }
+            }
+        }
+        smallest
+    }
+
+    /// The tickets of a type that are left even if every unsettled order was sold.
+    pub fn left_at_least(&self, offer: OfferIndex) -> i64 {
+        let state = self.0.lock();
+        state.unconfirmed[offer as usize] - state.unsettled[offer as usize]
     }
 }
 
@@ -63,9 +93,9 @@ mod tests {
         claims.note_sold_out(&[(0, 3)], 8);
         assert_eq!(claims.unexplained(), [Some(Refusal { quantity: 2, buyer: 7 }), None]);
         claims.note_sale(&[(0, 2)]);
-        claims.note_sold_out(&[(0, 2), (1, 1)], 9);
-        assert_eq!(claims.unexplained(), [None, None]);
         claims.note_sold_out(&[(0, 1), (1, 1)], 9);
         assert_eq!(claims.unexplained(), [Some(Refusal { quantity: 1, buyer: 9 }); 2]);
+        claims.note_sale(&[(0, 1)]);
+        assert_eq!(claims.unexplained(), [None, None], "a late confirmation explains the whole order");
     }
 }

@@ -68,6 +68,13 @@ pub(super) enum Answer {
     NotSent(String),
 }
 
+impl Answer {
+    /// Whether it is certain that nothing was bought.
+    fn is_refusal(&self) -> bool {
+        matches!(self, Self::SoldOut | Self::Refused(_) | Self::NotSent(_))
+    }
+}
+
 impl ActiveStrategy for WebShop {
     /// A buyer orders as its own user, unless it races another user's limit.
     fn fit(&self, order: &mut Order) {
@@ -97,9 +104,8 @@ impl ActiveStrategy for WebShop {
             let mut buyer = self.buyers[number].lock().await;
             buyer.last_sequence = order.key.sequence;
             let second_browser = self.second_browsers.get(&order.user);
-            let race = second_browser.and(self.limit_race.as_ref());
-            if let Some(race) = race {
-                race.begin(order);
+            if let Some(race) = &self.limit_race {
+                race.begin(order, second_browser.is_some());
             }
             let answers = match second_browser {
                 Some(browser) if order.user != self.catalogue.users[self.user_of(number)] => {
@@ -107,8 +113,8 @@ impl ActiveStrategy for WebShop {
                 }
                 _ => self.collect_answers(&mut buyer, values).await,
             };
-            if let Some(race) = race {
-                race.end(order, matches!(decisive(&answers), Some(Answer::SoldOut | Answer::Refused(_) | Answer::NotSent(_))));
+            if let Some(race) = &self.limit_race {
+                race.end(order, decisive(&answers).is_some_and(Answer::is_refusal));
             }
             checkout.attempts = answers.iter().filter(|answer| !matches!(answer, Answer::NotSent(_))).count() as u32;
             self.conclude(order, answers).await
@@ -214,6 +220,9 @@ impl WebShop {
 
     /// Records the end of an order that no worker of the load has placed.
     pub(super) async fn close_own_order(&self, order: &Order, answer: Answer) -> OrderOutcome {
+        if let Some(race) = self.limit_race.as_ref().filter(|_| !answer.is_refusal()) {
+            race.begin(order, false);
+        }
         let PurchaseResult { outcome, paid, attempts, seats } = PurchaseResult::new(self.conclude(order, vec![answer]).await, 1);
         let closed = OrderClosed { order: order.key, done: self.sink.now(), outcome: outcome.clone(), paid_cents: paid.0, attempts, seats };
         self.sink.record(Event::OrderClosed(closed)).await;
@@ -224,6 +233,9 @@ impl WebShop {
     async fn conclude(&self, order: &Order, answers: Vec<Answer>) -> Result<Receipt, OrderOutcome> {
         if self.form.has_idempotency_key {
             self.record(WebShopEvent::Keyed { order: order.key, key: self.idempotency_key(order.key).to_string().into() }).await;
+        }
+        if matches!(decisive(&answers), Some(Answer::Accepted { .. } | Answer::Unknown { .. })) {
+            self.claims.note_unsettled(&self.offers_in(order));
         }
         Err(match decisive(&answers) {
             Some(Answer::Accepted { id }) => {

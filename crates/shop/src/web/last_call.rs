@@ -8,7 +8,7 @@ use itertools::Itertools as _;
 use ticketcd_history::OrderKey;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::web_shop::WebShopEvent;
+use ticketcd_history::web_shop::{OfferIndex, WebShopEvent};
 use tokio::time::sleep;
 
 use super::template::Values;
@@ -16,9 +16,25 @@ use super::{PATIENT, WebShop};
 use crate::shop::Order;
 use crate::shop::claims::Refusal;
 
-/// A user may have reached a limit, and an instance may be down, so other buyers try too.
+/// A shop may throttle a user, and an instance may be down, so other buyers try too.
 const BUYERS_MAX: usize = 4;
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// What came of the last call.
+#[derive(Debug, Default)]
+pub struct LastCall {
+    /// Whether one of its orders may have taken tickets.
+    pub may_have_sold: bool,
+    unanswered: Vec<Unanswered>,
+}
+
+/// Tickets about whose stock no order of the last call got a response.
+#[derive(Debug)]
+struct Unanswered {
+    event: usize,
+    offer: OfferIndex,
+    quantity: i64,
+}
 
 impl WebShop {
     /// Whether [`Self::make_last_call`] has anything to ask for.
@@ -26,36 +42,52 @@ impl WebShop {
         self.is_description_proved() && self.claims.unexplained().iter().any(Option::is_some)
     }
 
-    /// Places the orders one at a time. Call it once the shop has finished the orders of the load. Returns whether one of the new orders
-    /// may have taken tickets.
-    pub async fn make_last_call(&self) -> bool {
+    /// Places the orders one at a time. Call it once the shop has finished the orders of the load.
+    pub async fn make_last_call(&self) -> LastCall {
         // The orders show it if the shop stays down.
         _ = self.await_ready(0, PATIENT.time).await;
         self.record(WebShopEvent::LastCall { at: self.sink.now() }).await;
         let types = self.catalogue.events.iter().flat_map(|event| event.kinds.iter().map(move |ticket| (&event.id, &ticket.kind)));
-        let refused = types.zip(self.claims.unexplained()).filter_map(|(ticket, refusal)| Some((ticket, refusal?))).collect_vec();
-        let mut may_have_sold = false;
-        for ((event, kind), refusal) in refused {
-            let outcomes = self.ask_again(event, kind, refusal).await;
-            may_have_sold |= outcomes != [OrderOutcome::SoldOut];
+        let refusals = (0..).zip(types.zip(self.claims.unexplained())).collect_vec();
+        let mut call = LastCall::default();
+        let mut is_out_of_service = false;
+        for (offer, ((event, kind), refusal)) in refusals {
+            let Some(refusal) = refusal else { continue };
+            // A shop that hangs would take its whole timeout for each further ticket type.
+            let outcomes = if is_out_of_service { Vec::new() } else { self.ask_again(event, kind, refusal).await };
+            call.may_have_sold |= outcomes.iter().any(|outcome| *outcome != OrderOutcome::SoldOut);
             if !outcomes.iter().any(is_about_stock) {
-                let name = &self.events[self.positions[event]].name;
-                let reason = format!(
-                    "The shop called tickets of ‘{name}’ sold out without having confirmed them to anybody, and refused or failed every \
-                     order for them after the load. See its logs under instances/."
-                );
-                self.record(WebShopEvent::Doubt { reason }).await;
-                break;
+                is_out_of_service |= outcomes.contains(&OrderOutcome::Unknown);
+                call.unanswered.push(Unanswered { event: self.positions[event], offer, quantity: refusal.quantity });
             }
         }
-        may_have_sold
+        call
+    }
+
+    /// Records a doubt if the last call has left a "sold out" untested for tickets that are still there. `left` has the tickets of each
+    /// type according to the shop's books, or is empty if they don't say.
+    pub async fn settle_last_call(&self, call: &LastCall, left: &[i64]) {
+        let left_of = |offer: OfferIndex| left.get(offer as usize).copied().unwrap_or_else(|| self.claims.left_at_least(offer));
+        let Some(open) = call.unanswered.iter().find(|open| left_of(open.offer) >= open.quantity) else { return };
+        let reason = format!(
+            "The shop called tickets of ‘{}’ sold out although {} are left, and no order for them after the load got a clear response. See \
+             its logs under instances/. If it has a limit per user, use more buyers.",
+            self.events[open.event].name,
+            left_of(open.offer)
+        );
+        self.record(WebShopEvent::Doubt { reason }).await;
     }
 
     /// The buyer who was refused asks first, because its instance may be the only one that is wrong.
     async fn ask_again(&self, event: &str, kind: &str, refusal: Refusal) -> Vec<OrderOutcome> {
+        let has_room = |buyer: &usize| {
+            let user = &self.catalogue.users[self.user_of(*buyer)];
+            self.limit_race.as_ref().is_none_or(|race| race.has_room(user, event, refusal.quantity))
+        };
+        let in_turn = (0..self.buyers.len()).map(|turn| (refusal.buyer + turn) % self.buyers.len());
+        let buyers = in_turn.filter(has_room).take(BUYERS_MAX).collect_vec();
         let mut outcomes = Vec::new();
-        for turn in 0..BUYERS_MAX {
-            let buyer = (refusal.buyer + turn) % self.buyers.len();
+        for buyer in buyers {
             let outcome = self.order_alone(buyer, event, (kind.to_owned(), refusal.quantity)).await;
             let is_answered = is_about_stock(&outcome);
             outcomes.push(outcome);

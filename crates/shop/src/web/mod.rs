@@ -33,6 +33,7 @@ use tokio::sync::Mutex;
 pub use self::api::Api;
 use self::browser::Limits;
 use self::buying::{Buyer, OrderForm};
+pub use self::last_call::LastCall;
 use self::limit_race::LimitRace;
 pub use self::opening::Opening;
 use self::response::Patterns;
@@ -101,7 +102,7 @@ impl WebShop {
 
     /// Records why the answers cannot earn a pass, if so. Call it after the load.
     pub async fn record_doubt(&self) {
-        if let Some(reason) = self.service.doubt() {
+        if let Some(reason) = self.service.doubt().or_else(|| self.unraced_limit()) {
             self.record(WebShopEvent::Doubt { reason }).await;
         }
     }

@@ -44,7 +44,7 @@ pub struct Opening<'a> {
 }
 
 impl WebShop {
-    /// Waits for the instances, creates the users and the events, places the trial order, and logs the buyers in.
+    /// Waits for the instances, creates the users and the events, places the trial order, races the limit per user, and logs the buyers in.
     ///
     /// # Errors
     /// The first response that does not fit the description.
@@ -56,6 +56,7 @@ impl WebShop {
         for_each(shop.users.len(), |user| shop.register(user)).await?;
         shop.create_events().await?;
         let reuses_connection = shop.try_description().await?;
+        shop.race_limit().await?;
         let limits = Limits { time: opening.timeout, response_bytes: RESPONSE_BYTES_MAX, reuses_connection };
         // A shop may allow a user only one session, which must then be that of the user's own buyer.
         let second_browsers = shop.second_browsers.values().collect_vec();

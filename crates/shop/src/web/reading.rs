@@ -40,11 +40,12 @@ impl WebShop {
         self.api.stock.is_some() || self.api.orders.is_some()
     }
 
-    /// Records the stock and the orders. Call it after the drain.
+    /// Records the stock and the orders. Call it after the drain. Returns what is left of each ticket type, or nothing if the
+    /// books don't show that.
     ///
     /// # Errors
     /// Why they could not be read, which is recorded too.
-    pub async fn read_books(&self) -> Result<(), Mismatch> {
+    pub async fn read_books(&self) -> Result<Vec<i64>, Mismatch> {
         let read =
             timeout(TIME_MAX, self.settled_books()).await.unwrap_or_else(|_| Err(self.unsettled("the reading took over five minutes")));
         let read = read.and_then(|books| self.check_untried_books(&books.stock, &books.list.entries).map(|()| books));
@@ -55,6 +56,7 @@ impl WebShop {
                 return Err(mismatch);
             }
         };
+        let left = if stock.is_empty() && list.doubt.is_none() { self.left_by(&list) } else { stock.clone() };
         for (offer, tickets) in (0..).zip(stock) {
             self.record(WebShopEvent::Left { offer, tickets }).await;
         }
@@ -62,7 +64,15 @@ impl WebShop {
             self.record(WebShopEvent::Listed(entry)).await;
         }
         self.record(WebShopEvent::Read { list_doubt: list.doubt, doubted: list.doubted }).await;
-        Ok(())
+        Ok(left)
+    }
+
+    fn left_by(&self, list: &OrderList) -> Vec<i64> {
+        let mut left = self.catalogue.events.iter().flat_map(|event| &event.kinds).map(|ticket| ticket.total).collect_vec();
+        for (offer, quantity) in list.entries.iter().flat_map(|entry| &entry.lines) {
+            left[*offer as usize] = left[*offer as usize].saturating_sub(*quantity);
+        }
+        left
     }
 
     /// The shop may still be working on orders whose buyers have given up, so the books count only once two readings agree.
