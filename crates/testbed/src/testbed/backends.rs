@@ -68,6 +68,11 @@ impl Prepared {
         Self::with(cluster, &Provided { later: later.to_vec(), pods: None })
     }
 
+    /// The same for an existing cluster whose endpoints each belong to the pod of one member.
+    pub(super) fn of_existing_pods(cluster: &Cluster) -> Result<Self, TestbedError> {
+        external::prepare(cluster, Addresses::OfPods)
+    }
+
     /// The same with everything that a run provides.
     pub fn with(cluster: &Cluster, provided: &Provided) -> Result<Self, TestbedError> {
         if !cluster.exists() {

@@ -8,7 +8,6 @@ use tokio::runtime::Handle;
 use super::deletion::DeletablePods;
 use super::manifests::SECRET_DIRECTORY;
 use super::{KubernetesError, RunPods};
-use crate::testbed::external::{self, Addresses};
 use crate::testbed::{Backend, Cluster, External, Prepared, TestbedError};
 
 /// It blocks, on a thread where that is allowed.
@@ -21,9 +20,8 @@ pub(super) fn prepare(cluster: &Cluster, pods: &RunPods) -> Result<Prepared, Tes
     };
     let with_tls = external.cacert.is_some() || external.cert.is_some() || external.insecure_skip_tls_verify;
     external.endpoints.extend(addresses.iter().map(|address| format!("{}://{address}", if with_tls { "https" } else { "http" })));
-    let origin = if addresses.is_empty() { Addresses::Named } else { Addresses::OfPods };
-    let found =
-        external::prepare(&Cluster { backend: Backend::External, external: Some(external), kubernetes: None, ..cluster.clone() }, origin)?;
+    let at_endpoints = Cluster { backend: Backend::External, external: Some(external), kubernetes: None, ..cluster.clone() };
+    let found = if addresses.is_empty() { Prepared::new(&at_endpoints)? } else { Prepared::of_existing_pods(&at_endpoints)? };
     // The record keeps the selector and the Secret: the addresses of pods and the mounted files are of no use to a rerun.
     let mut recorded = Cluster { members: found.cluster.members, ..cluster.clone() };
     if let (None, Some(named), Some(found)) = (cluster.selector(), &mut recorded.external, &found.cluster.external) {
