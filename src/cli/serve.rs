@@ -65,7 +65,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     let routes = routes.into_make_service_with_connect_info::<Peer>();
     note(format_args!("http://{address}/ (press Ctrl-C to stop)"));
-    let served = axum::serve(LimitedListener::new(listener), routes).with_graceful_shutdown(boxed(async {
+    let served = axum::serve(LimitedListener::new(listener, !args.public), routes).with_graceful_shutdown(boxed(async {
         // Without a handler for Ctrl-C the process ends at once, which is as well.
         let _ = tokio::signal::ctrl_c().await;
     }));

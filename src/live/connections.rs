@@ -34,11 +34,13 @@ type Counts = Arc<Mutex<HashMap<IpAddr, usize>>>;
 pub(crate) struct LimitedListener {
     listener: TcpListener,
     open: Counts,
+    /// Whether to ask the kernel about each connection. That slows down accepting, which a class of phones would notice.
+    is_private: bool,
 }
 
 impl LimitedListener {
-    pub(crate) fn new(listener: TcpListener) -> Self {
-        Self { listener, open: Counts::default() }
+    pub(crate) fn new(listener: TcpListener, is_private: bool) -> Self {
+        Self { listener, open: Counts::default(), is_private }
     }
 }
 
@@ -49,7 +51,7 @@ impl Listener for LimitedListener {
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         loop {
             let (stream, peer) = Listener::accept(&mut self.listener).await;
-            let is_stranger = is_from_stranger(&stream, peer).await;
+            let is_owner = self.is_private && !is_from_stranger(&stream, peer).await;
             let address = peer.ip().to_canonical();
             let mut open = self.open.lock();
             let is_own = address.is_loopback() || stream.local_addr().is_ok_and(|local| local.ip() == peer.ip());
@@ -57,12 +59,7 @@ impl Listener for LimitedListener {
             if has_room && open.get(&address).is_none_or(|count| *count < PER_ADDRESS_MAX) {
                 *open.entry(address).or_default() += 1;
                 return (
-                    Connection {
-                        stream,
-                        peer: Peer { address, is_stranger },
-                        open: Arc::clone(&self.open),
-                        idle: Box::pin(sleep(IDLE_MAX)),
-                    },
+                    Connection { stream, peer: Peer { address, is_owner }, open: Arc::clone(&self.open), idle: Box::pin(sleep(IDLE_MAX)) },
                     peer,
                 );
             }
@@ -90,8 +87,8 @@ async fn is_from_stranger(stream: &TcpStream, dialer: SocketAddr) -> bool {
 #[derive(Clone, Copy)]
 pub(crate) struct Peer {
     pub(super) address: IpAddr,
-    /// Whether it is another user of this machine.
-    pub(super) is_stranger: bool,
+    /// Whether a private page's listener has found it to be the user who started ticketcd.
+    pub(super) is_owner: bool,
 }
 
 impl Connected<IncomingStream<'_, LimitedListener>> for Peer {

@@ -21,7 +21,7 @@ pub(crate) enum NotOwner {
 /// Checks a request that came through a [`LimitedListener`](super::LimitedListener).
 pub(crate) fn check_owner(request: &Request) -> Result<(), NotOwner> {
     let peer = request.extensions().get::<ConnectInfo<Peer>>();
-    if peer.is_none_or(|ConnectInfo(peer)| peer.is_stranger) {
+    if !peer.is_some_and(|ConnectInfo(peer)| peer.is_owner) {
         return Err(NotOwner::OtherUser);
     }
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());

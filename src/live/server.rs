@@ -57,6 +57,7 @@ pub async fn open(address: Address) -> std::io::Result<(Page, JoinHandle<()>)> {
 pub async fn open_for(address: Address, slides: Option<Slides>) -> std::io::Result<(Page, JoinHandle<()>)> {
     let listener = TcpListener::bind(address.listen).await?;
     let listen = listener.local_addr()?;
+    let listener = LimitedListener::new(listener, address.token.is_none());
     let query = address.token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
     // A browser cannot open 0.0.0.0.
     let host = if listen.ip().is_unspecified() { format!("localhost:{}", listen.port()) } else { listen.to_string() };
@@ -91,7 +92,7 @@ pub async fn open_for(address: Address, slides: Option<Slides>) -> std::io::Resu
     let over = page.over.clone();
     let server = spawn(async move {
         // It ends with the run; until then it only waits for connections.
-        let _ = axum::serve(LimitedListener::new(listener), routes).with_graceful_shutdown(boxed(over.cancelled_owned())).await;
+        let _ = axum::serve(listener, routes).with_graceful_shutdown(boxed(over.cancelled_owned())).await;
     });
     Ok((page, server))
 }
