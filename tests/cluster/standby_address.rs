@@ -115,7 +115,8 @@ async fn a_member_is_used_at_the_address_that_it_advertises_and_keeps_its_positi
 async fn a_standby_is_not_audited_in_place_of_a_dead_member() {
     let cluster = Cluster::start(&[NO_OWN_ADDRESS]).await;
     let end = Until::Elapsed { time: "3s", because: "operations fail while a leader is elected, and would use up a total" };
-    let run = cluster.run(&cluster.standby_url).until(end).run_within(PATIENCE);
+    // The quotas of the members that are left out cannot be read.
+    let run = cluster.run(&cluster.standby_url).args(&["--quota", "2GiB"]).until(end).run_within(PATIENCE);
     let failure = async {
         eventually("the load has begun", async || cluster.keys_of_runs().await > Some(3)).await;
         cluster.fail_over().await;
@@ -123,7 +124,7 @@ async fn a_standby_is_not_audited_in_place_of_a_dead_member() {
     let (output, ()) = tokio::join!(run, failure);
     output.expect_code(2).expect_unwrapped("gave up on m1");
     let result = read_json(&cluster.directory.path().join("run/result.json"));
-    assert_ne!(find_check(&result, "recovery")["verdict"], "pass", "{output}");
+    assert_eq!(find_check(&result, "replicas")["verdict"], "unknown", "{output}");
     assert_eq!(cluster.keys_of_runs().await, Some(0), "any member can remove the keys: {output}");
     cluster.testbed.stop().await;
 }
