@@ -17,7 +17,7 @@ use ticketcd_history::reader::HistoryReader;
 
 use crate::guest::chosen_seeds;
 use crate::member::Member;
-use crate::support::{Output, Prerequisite, read_json, require, ticketcd, ticketcd_via};
+use crate::support::{Output, Prerequisite, Until, read_json, require, ticketcd, ticketcd_via};
 
 /// Runs a command as a container would that has /dev/fuse but may not mount.
 const WITHOUT_FUSE: [&str; 4] = ["setpriv", "--no-new-privs", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin"];
@@ -112,14 +112,10 @@ impl Request {
     fn scenario(&self) -> String {
         let sells = |stock: u32| SELLS.replace("STOCK", &stock.to_string());
         let load = match self.end {
-            End::Time { seconds } => format!("{}\nload.duration = '{seconds}s'", sells(5_000)),
-            End::SellOut { tickets, limit_seconds } => {
-                format!("{}\nload.duration = '{limit_seconds}s'\nload.ends_sold_out = true", sells(tickets))
-            }
-            End::Total { operations, limit_seconds } => {
-                format!("{}\nload.duration = '{limit_seconds}s'\nload.total = {operations}", sells(5_000))
-            }
-            End::TimeBeyondQuota => "load.duration = '1h'\nload.workload.kv = { put = 1, val_size = 5000, key_space_size = 10 }".to_owned(),
+            End::Time { .. } => sells(5_000),
+            End::SellOut { tickets, .. } => format!("{}\nload.ends_sold_out = true", sells(tickets)),
+            End::Total { operations, .. } => format!("{}\nload.total = {operations}", sells(5_000)),
+            End::TimeBeyondQuota => "load.workload.kv = { put = 1, val_size = 5000, key_space_size = 10 }".to_owned(),
         };
         let table = |fault: &Fault| format!("{{ at = '{}ms', may_miss = {}, inject.{} }}", fault.at_ms, fault.may_miss, fault.inject);
         let faults = self.faults.iter().map(table).collect::<Vec<_>>().join(", ");
@@ -139,7 +135,14 @@ impl Request {
         arguments.extend(self.objectives.iter().flat_map(|objective| ["--objective", objective]));
         arguments.extend(self.budget.iter().flat_map(|budget| ["--budget", budget]));
         arguments.extend(self.skips_unavailable.then_some("--skip-unavailable-faults"));
-        let mut command = if self.has_fuse { ticketcd(&arguments) } else { ticketcd_via(&WITHOUT_FUSE, &arguments) };
+        let time = match self.end {
+            End::Time { seconds } | End::SellOut { limit_seconds: seconds, .. } | End::Total { limit_seconds: seconds, .. } => {
+                format!("{seconds}s")
+            }
+            End::TimeBeyondQuota => "1h".to_owned(),
+        };
+        let command = if self.has_fuse { ticketcd(&arguments) } else { ticketcd_via(&WITHOUT_FUSE, &arguments) };
+        let mut command = command.until(Until::Elapsed { time: &time, because: "the test is about loads whose time is up too soon" });
         let member = match self.end {
             End::TimeBeyondQuota => Some(Member::start(&["--quota-backend-bytes=4194304"]).await),
             _ => None,
@@ -230,10 +233,21 @@ fn no_test_of_a_build_does_without_its_disks_unasked() {
     require(Prerequisite::Root);
     let commands: [&[&str]; 7] =
         [&["run", "hard-concert"], &["run", "concert"], &["run", "ci-gate"], &["run", "rush"], &["verify"], &["hunt"], &["canary"]];
+    ticketcd(&["run", "ci-gate", "--backend", "docker", "--dry-run"]).run().expect_code(64).expect_unwrapped("--skip-unavailable-faults");
     for command in commands {
         let directory = tempfile::tempdir().unwrap();
         let output = ticketcd_via(&WITHOUT_FUSE, command).current_dir(&directory).run();
         output.expect_code(64).expect_unwrapped("FUSE").expect_unwrapped("--skip-unavailable-faults");
         assert_eq!(directory.path().read_dir().unwrap().count(), 0, "{output}");
     }
+}
+
+#[test]
+fn a_run_that_was_allowed_to_skip_the_wal_can_be_repeated() {
+    require(Prerequisite::Root);
+    let directory = tempfile::tempdir().unwrap();
+    let run = ticketcd_via(&WITHOUT_FUSE, &["run", "kv", "--skip-unavailable-faults", "--out", "run"]).until(Until::Operations(50));
+    run.set(&["cluster.members=1", "cluster.record_protocol=true"]).current_dir(&directory).run().expect_code(0);
+    let again = ticketcd_via(&WITHOUT_FUSE, &["rerun", "run", "--out", "again"]).current_dir(&directory).run();
+    again.expect_code(0).expect_unwrapped("skipped the check of the WAL");
 }

@@ -574,10 +574,22 @@ mod tests {
     fn a_run_with_more_than_a_quarter_of_errors_without_a_fault_is_no_pass() {
         let exit_code = |errors: u32| {
             let mut statistics = sale();
-            for worker in 2..13 {
-                let responded = worker >= 2 + errors;
-                let query = QueryClosed { worker, purpose: Purpose::Search, due: 13, sent: 13, done: 14, responded };
-                statistics.observe(&Event::QueryClosed(query));
+            for buyer in 2..13 {
+                let order = OrderKey { buyer, sequence: 1 };
+                let placed = OrderPlaced { order, user: "ann".into(), event: "e1".into(), items: Vec::new(), due: 13, sent: 13 };
+                let outcome = match buyer < 2 + errors {
+                    true => OrderOutcome::Rejected { reason: "duplicate key".to_owned(), cause: RejectionCause::RefusedByEtcd },
+                    false => OrderOutcome::Sold { revision: buyer.into() },
+                };
+                statistics.observe(&Event::OrderPlaced(placed));
+                statistics.observe(&Event::OrderClosed(OrderClosed {
+                    order,
+                    done: 14,
+                    outcome,
+                    paid_cents: 0,
+                    attempts: 1,
+                    seats: Vec::new(),
+                }));
             }
             decided(&[finding("authorship", Verdict::Pass)], &statistics).exit_code
         };

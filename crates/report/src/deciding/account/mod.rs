@@ -19,7 +19,7 @@ use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::requests::{Gap, Subject};
 use crate::deciding::terms::Amounts;
-use crate::deciding::waivers::cut_short_by;
+use crate::deciding::waivers::{cut_short_by, is_waived};
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::FaultResult;
 
@@ -163,6 +163,9 @@ fn load<'run>(facts: RunFacts<'_>, statistics: &'run Statistics, amounts: Amount
     // A load with a total also ends when its time is up, and then nobody has asked for the stop.
     let is_out_of_time = amounts.total.is_some();
     let has_violation = facts.checks.iter().any(|finding| finding.verdict == Verdict::Violation);
+    // A waived violation excuses a part of the load only if its bug crashed a member or made members differ.
+    let has_failed = cut_short_by(facts.known).is_some()
+        || facts.checks.iter().any(|finding| finding.verdict == Verdict::Violation && !is_waived(facts.known, finding));
     let is_aborted = amounts.may_abort && facts.objectives.iter().any(|objective| objective.outcome == ObjectiveOutcome::Missed);
     let sale = facts.tickets.filter(|_| amounts.ends_sold_out);
     let unsold = sale.filter(|tickets| !has_sold_out(tickets)).map(|tickets| Gap::NotSoldOut { sold: tickets.sold, stock: tickets.stock });
@@ -181,12 +184,12 @@ fn load<'run>(facts: RunFacts<'_>, statistics: &'run Statistics, amounts: Amount
         None if !statistics.ended && statistics.timeline.began(Phase::Drain).is_none() => unknown(Gap::HistoryEnds),
         None if !is_short => match unsold {
             // A class buys what it likes, and a failure may have been meant to end the sale.
-            Some(unsold) if amounts.may_idle || has_violation || is_aborted => Outcome::Skipped(unsold),
+            Some(unsold) if amounts.may_idle || has_failed || is_aborted => Outcome::Skipped(unsold),
             Some(unsold) => unknown(unsold),
             None => Outcome::Tested,
         },
         None if sale.is_some_and(has_sold_out) => Outcome::Skipped(short),
-        None if !is_out_of_time && (has_violation || is_aborted) => Outcome::Skipped(Gap::StoppedAtFailure),
+        None if !is_out_of_time && (has_failed || is_aborted) => Outcome::Skipped(Gap::StoppedAtFailure),
         None => unknown(short),
     }
 }

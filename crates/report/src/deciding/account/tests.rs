@@ -16,6 +16,7 @@ use super::*;
 use crate::deciding::requested::RequestStatus::{NotTested, Skipped, Tested};
 use crate::deciding::result::RunVerdict::{Invalid, Unknown};
 use crate::deciding::result::{RunResult, TicketsResult};
+use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::majority::Majority;
 use crate::testing::finding;
 
@@ -205,6 +206,19 @@ fn a_sale_that_is_to_sell_out_is_unknown_unless_it_did() {
     };
     assert_eq!([verdict(4, 0, None), verdict(4, 0, Some(0))], [Some(Unknown); 2]);
     assert_eq!([verdict(5, 1, None), verdict(4, 1, None)], [None; 2]);
+}
+
+#[test]
+fn a_waived_violation_does_not_excuse_a_short_load() {
+    let amounts = Amounts { duration: Some(Duration::from_secs(60)), ..Amounts::default() };
+    let statistics = statistics(&[]);
+    let verdict = |state| {
+        let waiver = WaiverResult { issue: "ours".to_owned(), check: "ledger".to_owned(), until: "2026-01-31".to_owned(), state };
+        let checks = vec![crate::testing::found_by_ledger("lost_order", "It is lost.")];
+        let result = RunResult { checks, known: vec![waiver], ..RunResult::default() };
+        entries((&result).into(), &statistics, amounts)[0].verdict()
+    };
+    assert_eq!([verdict(WaiverState::Waived), verdict(WaiverState::Expired)], [Some(Unknown), None]);
 }
 
 #[test]

@@ -98,8 +98,8 @@ fn runs_of_the_same_thing_differ_in_nothing() {
     assert!(outcomes(&comparison).iter().all(|(_, outcome)| *outcome == ChangeOutcome::Inconclusive), "{comparison:?}");
     let metrics: Vec<&str> = comparison.metrics.iter().map(|metric| metric.metric.as_str()).collect();
     let latencies = ["purchase.response.p50", "purchase.response.p95", "purchase.response.p99"];
-    assert_eq!(metrics, [&["purchases_per_second", "operations_per_second", "shed_share"], &latencies[..]].concat());
-    assert!(page.contains("no conclusive change in 6 metrics") && page.matches("<svg").count() == 3, "{page}");
+    assert_eq!(metrics, [&["purchases_per_second", "operations_per_second", "shed_share", "failed_share"], &latencies[..]].concat());
+    assert!(page.contains("no conclusive change in 7 metrics") && page.matches("<svg").count() == 3, "{page}");
     let text = render(&comparison, true, Screen::plain(100));
     assert!(text.contains("purchase.response.p99") && text.contains("With fewer than 3 runs on a side"), "{text}");
 }
@@ -266,7 +266,7 @@ fn the_terminal_leads_with_what_changed_and_folds_the_rest_away() {
     let (comparison, page) = compared(&[Made::new(1)], &[Made { milliseconds: 25, ..Made::new(2) }], false).unwrap();
     let [short, verbose] = [false, true].map(|is_verbose| render(&comparison, is_verbose, Screen::plain(100)));
     assert!(short.starts_with("Judging by a single run, `candidate` had 4.6 times the purchase p99 of `baseline`"), "{short}");
-    assert!(short.contains("3 of 6 metrics regressed") && short.contains("purchase p50"), "{short}");
+    assert!(short.contains("3 of 7 metrics regressed") && short.contains("purchase p50"), "{short}");
     assert!(!short.contains("shed") && short.contains("Add --verbose to list every metric"), "{short}");
     assert!(
         verbose.contains("shed_share") && page.contains("shed_share") && markdown(&comparison).contains(&crate::table::plain("shed_share"))
