@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use ticketcd_base::printable;
 use ticketcd_base::terminal::note;
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_testbed::testbed::local;
 
 use super::heal::is_confirmed;
 use super::{Failure, note_wrapped};
 use crate::run::inputs::{InputError, Restorer};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, WAL};
 use crate::tasks::blocking;
 
 #[derive(Clone, Copy, clap::Args)]
@@ -33,7 +34,13 @@ pub(super) async fn scenarios(
         let failed = |error| failure(&source, error);
         let mut restorer = Restorer::new(etcd);
         let scenarios = runs.iter().map(|(directory, info)| restorer.scenario(directory, info)).collect::<Result<Vec<_>, _>>();
-        let scenarios = scenarios.map_err(failed)?;
+        let mut scenarios = scenarios.map_err(failed)?;
+        for (scenario, (_, info)) in scenarios.iter_mut().zip(&runs) {
+            // A run that was allowed to do without the WAL can be repeated on the same machine.
+            if info.skipped.iter().any(|part| part.name == WAL) {
+                scenario.leave_out_wal(&local::capabilities(&scenario.cluster));
+            }
+        }
         ask(&source, &restorer.actions(), consent)?;
         restorer.finish().map_err(failed)?.iter().for_each(|sentence| note_wrapped(&format!("note: {}", printable::text(sentence))));
         Ok::<_, Failure>(scenarios)

@@ -16,6 +16,7 @@ use toml::Value;
 use super::connection::TlsFlags;
 use super::kubernetes_flags::KubernetesFlags;
 use super::scenario_flags::ScenarioFlags;
+use super::skip_flag::SkipFlag;
 use super::vary::{Variation, VaryFlags};
 use super::{Failure, offered};
 use crate::classroom::secret;
@@ -225,8 +226,8 @@ pub(super) struct RunFlags {
     /// 'outage.write.max>3s' and 'purchase.response.p99>2s'. You can repeat this flag
     #[arg(long, value_name = "CONDITION")]
     pub abort_if: Vec<String>,
-    /// Skip faults and maintenance that the cluster does not allow, or that would cost an existing cluster its quorum, and the check of the
-    /// WAL if there is no FUSE. Without this flag, such a run is rejected
+    /// Skip faults and maintenance that the cluster does not allow, or that would cost an existing cluster its quorum, and the checks
+    /// of Raft and the WAL if they are not available. Without this flag, such a run is rejected
     #[arg(long)]
     pub skip_unavailable_faults: bool,
     /// Stop the load as soon as a violation is found
@@ -270,13 +271,19 @@ impl RunFlags {
         overrides.extend(strategy.map(|strategy| Override::new("load.strategy", strategy).typed_as(format!("--strategy {strategy}"))));
         overrides.extend(etcd.map(etcd_override));
         let mut left_out = Vec::new();
+        let mut protocol = None;
         let mut scenario = scenario::load_adjusted(name, &overrides, |scenario| {
             self.changes.extend(scenario);
             variation.adjust(scenario);
             if self.skip_unavailable_faults {
                 left_out = scenario.leave_out_without_target();
             }
+            protocol = scenario.leave_out_protocol();
         })?;
+        if let Some((name, why)) = protocol {
+            SkipFlag { skip_unavailable_faults: self.skip_unavailable_faults }.allow(&format!("{name} cannot run, because {why}"))?;
+            left_out.push((name, why));
+        }
         variation.check(&scenario)?;
         run::note_left_out(&left_out);
         for condition in &self.abort_if {

@@ -6,12 +6,16 @@ use ticketcd_history::run_info::RequestKind;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, trigger_available};
 use ticketcd_testbed::protocol::trigger::Trigger;
-use ticketcd_testbed::testbed::{Capabilities, Capability, MissingCapability};
+use ticketcd_testbed::testbed::{Backend, Capabilities, Capability, MissingCapability};
 
 use super::Scenario;
 
 /// Why a fault cannot be injected: the testbed lacks something, or the cluster has no such members.
 pub type Unavailable = String;
+
+/// The names under which a run lists these parts as skipped.
+pub(crate) const WAL: &str = "the check of the WAL";
+pub(super) const PROTOCOL: &str = "the checks of Raft and the WAL";
 
 /// Which faults may be left out.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,17 +73,28 @@ impl Scenario {
         left_out
     }
 
-    /// Why a testbed cannot record the WAL, if the scenario asks for that. An etcd that never syncs would then go unnoticed.
+    /// Why a testbed cannot record the WAL, if the scenario still asks for that. An etcd that never syncs would then go unnoticed.
     pub fn lack_of_wal(&self, testbed: &Capabilities) -> Option<MissingCapability> {
-        testbed.require(&[Capability::StorageFaults]).err().filter(|_| self.cluster.record_protocol)
+        let is_wanted = self.cluster.record_protocol && self.skipped.0.iter().all(|part| part.name != WAL);
+        testbed.require(&[Capability::StorageFaults]).err().filter(|_| is_wanted)
     }
 
     /// Notes that the WAL is not checked, if the testbed cannot record it. Returns that part's name with the reason.
     pub fn leave_out_wal(&mut self, testbed: &Capabilities) -> Option<(&'static str, Unavailable)> {
-        let name = "the check of the WAL";
         let reason = self.lack_of_wal(testbed)?.to_string();
-        self.skipped.add(RequestKind::Load, name, &reason);
-        Some((name, reason))
+        self.skipped.add(RequestKind::Load, WAL, &reason);
+        Some((WAL, reason))
+    }
+
+    /// Switches off the record of the protocol on a backend that starts its members elsewhere. Returns that part's name with the reason.
+    pub fn leave_out_protocol(&mut self) -> Option<(&'static str, Unavailable)> {
+        if !self.cluster.record_protocol || self.cluster.backend == Backend::Local || self.cluster.exists() {
+            return None;
+        }
+        let reason = "they need the local backend";
+        self.cluster.record_protocol = false;
+        self.skipped.add(RequestKind::Load, PROTOCOL, reason);
+        Some((PROTOCOL, reason.to_owned()))
     }
 
     /// Leaves out one scheduled fault, and the objectives about it.

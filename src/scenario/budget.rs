@@ -78,7 +78,16 @@ impl Scenario {
         }
         let load = self.longest_load(budget.0);
         if !is_limit {
-            return Err(BudgetError::LoadTooLong { budget, needed, load, drops_faults: self.faults_end() > load.0 });
+            let drops_faults = self.faults_end() > load.0;
+            let mut shorter = self.clone();
+            shorter.load.duration = load;
+            if drops_faults {
+                shorter.remove_faults();
+            }
+            return Err(match validate(&shorter) {
+                Ok(()) => BudgetError::LoadTooLong { budget, needed, load, drops_faults },
+                Err(_) => BudgetError::TooShort { budget, needed },
+            });
         }
         self.load.duration = load;
         validate(self).map_err(|problem| BudgetError::Invalid { budget, load, problem })?;
@@ -171,6 +180,8 @@ mod tests {
     fn a_budget_without_time_for_a_load_is_refused_with_what_is_needed() {
         let Err(BudgetError::TooShort { needed, .. }) = flash_sale().fit(Span::seconds(20)) else { panic!() };
         assert_eq!(flash_sale().fit(needed).unwrap(), None);
+        // The spike of its arrivals comes later than such a load ends, so a shorter load is no remedy.
+        assert!(matches!(flash_sale().fit(Span::seconds(42)), Err(BudgetError::TooShort { .. })));
     }
 
     #[test]

@@ -54,6 +54,7 @@ use ticketcd_report::terms::{Amounts, ProgramTerms, Terms};
 
 pub use abort_if::ConditionError;
 pub use available::Unavailable;
+pub(crate) use available::WAL;
 pub use budget::BudgetError;
 pub use catalogue::{describe_catalogue, read_catalogue};
 pub use error::{ScenarioError, describe_problem};

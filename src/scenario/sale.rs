@@ -9,8 +9,8 @@ use ticketcd_history::fault::InstanceRole;
 use ticketcd_history::run_info::RequestKind;
 use ticketcd_load::table::Workload;
 use ticketcd_testbed::fault::Inject;
-use ticketcd_testbed::testbed::Backend;
 
+use super::available::PROTOCOL;
 use super::implied::is_chosen_by_user;
 use super::types::ScheduledFault;
 use super::{Override, Scenario, ScenarioError, Source, available};
@@ -33,18 +33,18 @@ impl Scenario {
     }
 
     /// Spares an existing cluster the optional housekeeping. A built-in scenario that has such housekeeping is meant for any cluster, so
-    /// it also does without the flags, the recording and the background clients that the chosen one cannot have. What the overrides ask for always stays.
+    /// it also does without the flags, the recording and the background clients that an existing one cannot have. What the overrides ask for always stays.
     pub(super) fn fit_to_cluster(&mut self, is_built_in: bool, overrides: &[Override]) {
         let is_set = |key: &str| overrides.iter().any(|change| change.is_for(key));
         let housekeeping = &mut self.load.housekeeping;
         if !housekeeping.optional {
             return;
         }
-        let (is_local, is_existing) = (self.cluster.backend == Backend::Local, self.cluster.exists());
-        if is_built_in && !is_local && !is_set("cluster.record_protocol") && take(&mut self.cluster.record_protocol) {
-            self.skipped.add(RequestKind::Load, "the checks of Raft and the WAL", "they need the local backend");
-        }
+        let is_existing = self.cluster.exists();
         let not_ours = "ticketcd did not start this cluster";
+        if is_built_in && is_existing && !is_set("cluster.record_protocol") && take(&mut self.cluster.record_protocol) {
+            self.skipped.add(RequestKind::Load, PROTOCOL, not_ours);
+        }
         if is_built_in && is_existing && !is_set("cluster.flags") && !take(&mut self.cluster.flags).is_empty() {
             self.skipped.add(RequestKind::Load, "the scenario's etcd flags", not_ours);
         }
@@ -157,11 +157,10 @@ mod tests {
                 (scenario.cluster.record_protocol, !scenario.load.housekeeping.compact_every.0.is_zero(), scenario.skipped.0.len())
             };
             assert_eq!(extras(&[]), (true, true, 0));
-            assert_eq!(extras(&["cluster.backend=docker"]), (false, true, 1));
             let existing = ["cluster.backend=external", "cluster.members=1", "cluster.external.endpoints=['127.0.0.1:1']"];
             assert_eq!(extras(&existing), (false, false, 4));
             assert_eq!(extras(&[&existing[..], &["load.housekeeping.compact_every=5s"]].concat()), (false, true, 3));
-            assert!(with(name, &["cluster.backend=docker", "cluster.record_protocol=true"]).unwrap_err().contains("\"local\" only"));
+            assert!(with(name, &["cluster.backend=docker"]).unwrap_err().contains("\"local\" only"));
         }
     }
 

@@ -88,7 +88,12 @@ fn documented_scenarios_overrides_and_files_exist() {
         for command in commands(&page) {
             if command.get(1).is_some_and(|verb| verb == "run") {
                 let overrides = command.iter().zip(command.iter().skip(1)).filter(|(flag, _)| *flag == "--set");
-                let overrides: Vec<String> = overrides.map(|(_, change)| change.clone()).collect();
+                let mut overrides: Vec<String> = overrides.map(|(_, change)| change.clone()).collect();
+                // A setting may have an effect only in one variant of a matrix.
+                let varied = value(&command, "--vary")
+                    .and_then(|varied| varied.split_once('='))
+                    .filter(|(key, _)| key.starts_with("load.housekeeping."));
+                overrides.extend(varied.and_then(|(key, values)| Some(format!("{key}={}", values.rsplit(',').next()?))));
                 let source =
                     copied_file(&page, &command[2]).map_or_else(|| command[2].clone(), |file| root.join(file).display().to_string());
                 for strategy in value(&command, "--strategy").unwrap_or_default().split(',') {

@@ -184,7 +184,7 @@ fn the_plan_lists_every_etcd_flag_that_applies() {
 #[test]
 fn a_stock_that_the_total_replaces_is_announced() {
     let note = "dataset.stock does not apply";
-    dry_run_with("[dataset]\ntickets = 500\nstock = 7", "run mine.toml").expect_code(0).expect_stderr(note);
+    dry_run_with("[dataset]\ntickets = 500\nstock = 7", "run mine.toml").expect_code(64).expect_stderr("would have no effect");
     dry_run_with("dataset.stock = 7", "run mine.toml --tickets 500").expect_code(0).expect_stderr(note);
     assert!(!dry_run_with("dataset.tickets = 500", "run mine.toml").stderr.contains(note));
 }

@@ -136,11 +136,11 @@ fn members_get_a_zone_each_ten_times_in_a_row() {
 #[ignore = "extended: it needs idle CPUs"]
 fn with_three_drivers_the_concert_passes_and_naive_seats_is_caught() {
     let namespace = Namespace::new("concert");
-    let ended = namespace.start_in_pods("concert", "run concert --drivers 3", &[]).end();
+    let ended = namespace.start_in_pods("concert", "run concert --skip-unavailable-faults --drivers 3", &[]).end();
     ended.assert(0, "");
     let used: BTreeSet<&str> = ended.result["pods"].as_array().unwrap().iter().filter_map(|pod| pod["node"].as_str()).collect();
     assert!(used.len() >= 3, "{used:?}");
-    let naive = namespace.start_in_pods("naive", "run concert --drivers 3 --strategy naive-seats", &[]).end();
+    let naive = namespace.start_in_pods("naive", "run concert --skip-unavailable-faults --drivers 3 --strategy naive-seats", &[]).end();
     naive.assert(1, "");
     let oversell = naive.result["checks"].as_array().unwrap().iter().find(|check| check["name"] == "oversell").unwrap();
     assert_eq!(oversell["verdict"], "violation", "{oversell}");

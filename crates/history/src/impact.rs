@@ -25,7 +25,7 @@ pub struct Impact {
     pub obstacle: Option<Obstacle>,
     /// The command that removes what is left. A run without a key prefix has none.
     pub clean_command: Option<String>,
-    /// The size of the largest member's database before the run, in bytes.
+    /// The size of one member's database before the run, in bytes. It is the member that grew most, or the largest if none grew.
     pub database_bytes_before: u64,
     /// The same after the clean-up; none if no member reported it.
     pub database_bytes_after: Option<u64>,

@@ -26,6 +26,7 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
     ("ticketcd verify", &["etcd", "endpoints", "budget", "jobs", "backend", "seed", "out", "json"]),
     ("ticketcd capacity", &["objective", "endpoints", "etcd", "clients", "duration", "set", "out", "dry-run"]),
     ("ticketcd exec", &["instances", "duration", "no-faults", "set", "etcd", "dry-run"]),
+    ("ticketcd rerun", &["out", "etcd", "yes", "fail-fast", "expect", "json", "verbose"]),
     ("ticketcd rehearse", &["from", "to", "back", "snapshot", "faults", "rate", "objective", "out"]),
     ("ticketcd hunt", &["etcd", "budget", "seed", "jobs", "only", "shrink", "out"]),
     ("ticketcd grade", &["scenario", "seeds", "clients", "duration", "out", "json"]),
