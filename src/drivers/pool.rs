@@ -17,7 +17,6 @@ use ticketcd_client::record::{DriverQueue, Sink};
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
 use ticketcd_history::merging::clock::{ROUND_TRIP_MAX, uncertainty_max};
-use ticketcd_history::secrets;
 use ticketcd_history::{Revision, io_reason};
 use ticketcd_load::worker::Pending;
 use ticketcd_load::{Counts, Interval, LoadGenerator, ShedQueue, Throttle};
@@ -225,8 +224,6 @@ impl Placement {
                     let mut command = std::process::Command::new(program);
                     // Ctrl-C is for the coordinator, which drains the load.
                     command.arg("driver").stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).process_group(0);
-                    // A driver writes the log of its scripts.
-                    command.envs(secrets::handed_over());
                     Ok((Connection::Process(ours), Some(command.spawn()?)))
                 };
                 spawn().map_err(|error| DriverError::NotStarted(driver, error))

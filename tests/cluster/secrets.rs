@@ -147,7 +147,7 @@ fn sell_with_the_users_files(home: &Home) {
         secret("option")
     );
     let run = home.command(&["run", "quickstart", "--catalogue", "events.xlsx", "--etcd-config", "etcd.yml", "--out", "sale"]);
-    let settings = ["objective=[]", "cluster.snapshot='backup.db'", "load.drivers=1", &command];
+    let settings = ["objective=[]", "cluster.snapshot='backup.db'", &command];
     let output = run.until(Until::Operations(20)).set(&SMALL).set(&settings).run();
     let history = home.assert_publishable("sale", output.expect_code(0));
     assert!(history.contains("/tokens/de[secret "), "the snapshot's key is not in the history");
@@ -196,7 +196,7 @@ async fn someone_elses_run_writes_to_an_existing_cluster_only_with_consent() {
     let endpoint = origin.testbed.advertised_url(M1).unwrap();
     let mut revision = async || origin.client.get("any", None).await.unwrap().header().unwrap().revision();
     let run = home.command(&["run", "kv", "--endpoints", &endpoint, "--quota", "2GiB", "--clients", "3", "--keep-data", "--out", "run"]);
-    run.until(Until::Operations(200)).set(&["load.workload.kv.keys=10"]).env("TICKETCD_CACHE", home.at("theirs")).run().expect_code(0);
+    run.until(Until::Operations(200)).env("TICKETCD_CACHE", home.at("theirs")).run().expect_code(0);
     let before = revision().await;
 
     let rerun = || home.command(&["rerun", "run"]).env("TICKETCD_CACHE", home.at("mine"));

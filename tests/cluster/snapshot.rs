@@ -67,7 +67,7 @@ async fn a_rerun_asks_for_the_snapshot_unless_an_earlier_build_has_saved_it() {
     fs::create_dir(at("small/inputs")).unwrap();
     fs::rename(at("small.db"), at("small/inputs/small.db")).unwrap();
     let rerun = || ticketcd(&["rerun", "small", "--json"]).current_dir(&directory).run();
-    rerun().expect_code(64).expect_unwrapped("the run needs small.db (SHA-256 ");
+    rerun().expect_code(64).expect_unwrapped("small.db (SHA-256 ");
 
     let mut inputs = read_json(&at("small/inputs.json"));
     inputs["files"][0]["copy"] = "inputs/small.db".into();

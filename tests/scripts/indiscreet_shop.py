@@ -30,7 +30,7 @@ def note_use(token):
         for target in ["KEY", "VALUE"]:
             etcd("range", **prefix("/api-keys/"), limit=5, sort_order=order, sort_target=target)
     etcd("range", **prefix(key))
-    for result in ["GREATER", "LESS"]:
+    for result in ["GREATER", "LESS", "EQUAL"]:
         compare = {"key": b64(key), "target": "VALUE", "result": result, "value": b64(token[:4])}
         etcd("txn", compare=[compare], success=[{"request_put": {"key": b64("/" + result)}}])
     etcd("deleterange", **prefix(key + "/"))

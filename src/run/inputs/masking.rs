@@ -3,7 +3,6 @@
 use std::fs;
 use std::io;
 
-use ticketcd_client::etcd::variables;
 use ticketcd_client::record::Reader;
 use ticketcd_history::Blob;
 use ticketcd_history::event::Event;
@@ -21,12 +20,12 @@ const SHOP_KEYS: [&str; 9] = ["user:", "event:", "ticket:", "purchase:", "search
 
 /// Notes the secrets of a scenario that is about to run. If it is a recorded one, its secrets are put back first.
 pub(in crate::run) fn learn_secrets(scenario: &mut Scenario) -> Result<(), MissingSecret> {
-    // A pipe can be read only once, which is left to the connection. So is reporting an unreadable file.
+    // Reading the password makes it known, so that it can be put back into a hook. A pipe can be read only once, so it is left to the
+    // connection, which also reports an unreadable file.
     if let Some(file) = scenario.cluster.external.as_ref().and_then(|external| external.password_file.as_deref())
         && fs::metadata(file).is_ok_and(|file| file.is_file())
-        && let Ok(password) = password("", Some(file))
     {
-        secrets::add(variables::PASSWORD, &password);
+        let _ = password("", Some(file));
     }
     for command in references::commands(scenario) {
         *command = secrets::reveal(command)?;
@@ -43,8 +42,10 @@ fn learn_from_commands(scenario: &mut Scenario) {
 pub(super) fn hide_secrets(scenario: &mut Scenario) {
     // A coordinator in a pod has not launched the run itself.
     learn_from_commands(scenario);
-    for command in references::commands(scenario) {
-        *command = secrets::hide(command);
+    let commands = references::commands(scenario);
+    let hidden = secrets::hide_words(&commands.iter().map(|command| command.as_str()).collect::<Vec<_>>());
+    for (command, hidden) in commands.into_iter().zip(hidden) {
+        *command = hidden;
     }
 }
 

@@ -1,6 +1,9 @@
 //! Recognises credentials in the environment and in commands.
 
+use std::ops::Range;
 use std::path::Path;
+
+use itertools::Itertools as _;
 
 use super::forms::is_distinctive;
 use super::{HANDED_OVER, Secret};
@@ -9,7 +12,12 @@ use super::{HANDED_OVER, Secret};
 const CREDENTIAL_NAMES: [&str; 11] =
     ["PASSWORD", "PASSWD", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIALS", "APIKEY", "API_KEY", "ACCESS_KEY", "SECRET_KEY", "PRIVATE_KEY"];
 
-/// These flags of etcd only sound like credentials.
+const QUOTES: [char; 2] = ['"', '\''];
+
+/// The values of a switch such as `--use-token`.
+const SWITCHES: [&str; 8] = ["true", "false", "yes", "no", "on", "off", "1", "0"];
+
+/// These settings of etcd only sound like credentials.
 const ETCD_SETTINGS: [&str; 3] = ["AUTH_TOKEN=jwt", "AUTH_TOKEN=simple", "INITIAL_CLUSTER_TOKEN="];
 
 /// Part of the name of a secret that consists of the `user:password@` of a URL.
@@ -30,7 +38,13 @@ pub(super) fn in_environment(variables: impl Iterator<Item = (String, String)>) 
                 secrets.extend(password.map(|(_, password)| secret("ETCDCTL_PASSWORD", password)));
             }
             _ => {
-                secrets.extend(by_name(&name, &value));
+                // Any program may have set the variable, so its name alone is too weak a hint.
+                if is_credential(&name, &value) && is_distinctive(&value) {
+                    secrets.push(secret(&name, &value));
+                }
+                if value.contains("://") {
+                    secrets.extend(named_secrets(&[&value]).filter(|secret| is_distinctive(&secret.value)));
+                }
                 // curl accepts a proxy without a scheme.
                 let is_bare_proxy = name.to_uppercase().ends_with("_PROXY") && !value.contains("://");
                 let urls = if is_bare_proxy { format!("://{value}") } else { value };
@@ -41,39 +55,108 @@ pub(super) fn in_environment(variables: impl Iterator<Item = (String, String)>) 
     secrets
 }
 
-/// A word may be a whole line for a shell.
-pub(super) fn in_command<'word>(words: impl IntoIterator<Item = &'word str>) -> Vec<Secret> {
-    let words: Vec<&str> = words.into_iter().flat_map(str::split_whitespace).map(unquoted).collect();
-    let mut secrets = Vec::new();
-    for (position, word) in words.iter().enumerate() {
-        secrets.extend(in_urls("URL", word));
-        let next = words.get(position + 1).filter(|next| word.starts_with("--") && !next.starts_with('-'));
-        if let Some((name, value)) = word.split_once('=').or(next.map(|next| (*word, *next))) {
-            let name = name.trim_start_matches('-').replace('-', "_").to_uppercase();
-            let is_setting = ETCD_SETTINGS.iter().any(|setting| format!("{name}={value}").starts_with(setting));
-            if is_variable_name(&name) && !is_setting {
-                secrets.extend(by_name(&name, unquoted(value).trim_end_matches([';', '"', '\''])));
-            }
+/// Errors quote ticketcd's arguments, and `--set` may give a command as an array of TOML.
+pub(super) fn in_own_arguments(arguments: impl Iterator<Item = String>) -> Vec<Secret> {
+    // `--secret` takes the name of a Secret on Kubernetes.
+    let arguments = arguments.filter(|argument| !argument.starts_with("--secret="));
+    let in_argument = |argument: String| {
+        let is_array = argument.contains("['") || argument.contains("[\"");
+        if !is_array {
+            return in_command(&[&argument]);
         }
-    }
-    // These stand for a secret that is somewhere else.
-    secrets.retain(|secret| !secret.value.starts_with(['$', '`', '{']) && !secret.value.contains(":$") && !secret.value.contains(":{"));
-    secrets
+        let words = argument.split(QUOTES).skip(1).step_by(2).collect_vec();
+        in_command(&words)
+    };
+    arguments.flat_map(in_argument).filter(|secret| is_distinctive(&secret.value)).collect()
 }
 
-fn unquoted(word: &str) -> &str {
-    word.trim_matches(['"', '\''])
+/// A word may be a whole line for a shell.
+pub(super) fn in_command(words: &[&str]) -> Vec<Secret> {
+    let in_urls = words.iter().flat_map(|word| in_urls("URL", word));
+    in_urls
+        .filter(|secret| !is_reference(&secret.value) && !secret.value.split(':').any(is_reference))
+        .chain(named_secrets(words))
+        .collect()
+}
+
+/// Whether a value only stands for a secret that is somewhere else.
+fn is_reference(value: &str) -> bool {
+    value.starts_with(['$', '`', '{'])
+}
+
+fn named_secrets(words: &[&str]) -> impl Iterator<Item = Secret> {
+    named_values(words).into_iter().map(|value| secret(&value.name, &words[value.word][value.range]))
+}
+
+/// A credential in a command that is recognised by the name before it.
+pub(super) struct NamedValue {
+    name: String,
+    pub(super) word: usize,
+    pub(super) range: Range<usize>,
+}
+
+/// Finds `--token VALUE`, `--token=VALUE`, `TOKEN=VALUE`, `?token=VALUE`, `Bearer VALUE` and `--user NAME:VALUE`.
+pub(super) fn named_values(words: &[&str]) -> Vec<NamedValue> {
+    let mut found = Vec::new();
+    for (position, word) in words.iter().enumerate() {
+        let separators = word.match_indices([' ', '\t', '\n', '"', '\'', '?', '&', ';']).map(|(at, _)| at + 1);
+        for start in std::iter::once(0).chain(separators) {
+            let rest = &word[start..];
+            let (name, after) =
+                rest.split_at(rest.find(|letter: char| !letter.is_ascii_alphanumeric() && !"-_".contains(letter)).unwrap_or(rest.len()));
+            let is_option = name.starts_with('-');
+            let (word, range) = match after.strip_prefix('=') {
+                Some(value) if start == 0 && is_option => (position, word.len() - value.len()..word.len()),
+                Some(value) => (position, shell_word(word, word.len() - value.len())),
+                None if after.starts_with(' ') && (is_option || name == "Bearer") => {
+                    (position, shell_word(word, word.len() - after.trim_start().len()))
+                }
+                None if after.is_empty() && start == 0 && is_option && position + 1 < words.len() => {
+                    (position + 1, 0..words[position + 1].len())
+                }
+                None => continue,
+            };
+            found.extend(named_value(name, word, range, words[word]));
+        }
+    }
+    found
+}
+
+fn named_value(name: &str, word: usize, range: Range<usize>, text: &str) -> Option<NamedValue> {
+    let name = name.trim_start_matches('-').replace('-', "_").to_uppercase();
+    let (name, range) = match name.as_str() {
+        "BEARER" => ("BEARER_TOKEN".to_owned(), range),
+        "USER" | "U" => {
+            let password = range.start + text[range.clone()].find(':')? + 1..range.end;
+            // Docker's `--user` takes a user and a group.
+            is_distinctive(&text[password.clone()]).then(|| ("PASSWORD".to_owned(), password))?
+        }
+        _ => (name, range),
+    };
+    let value = &text[range.clone()];
+    let is_value = !value.is_empty() && !value.starts_with('-') && !is_reference(value) && !SWITCHES.contains(&value);
+    (is_value && is_credential(&name, value)).then_some(NamedValue { name, word, range })
+}
+
+/// The word that begins at a position of a line, without its quotes.
+fn shell_word(line: &str, start: usize) -> Range<usize> {
+    let rest = &line[start..];
+    if let Some(quote) = rest.chars().next().filter(|letter| QUOTES.contains(letter)) {
+        return start + 1..rest[1..].find(quote).map_or(line.len(), |length| start + 1 + length);
+    }
+    start..rest.find(|letter: char| letter.is_whitespace() || "\"';&|)".contains(letter)).map_or(line.len(), |length| start + length)
 }
 
 fn secret(name: &str, value: &str) -> Secret {
     Secret { name: name.to_owned(), value: value.to_owned() }
 }
 
-/// A name is only a hint, so the value must look like a credential too, unlike `true` or the path of the file that holds one.
-fn by_name(name: &str, value: &str) -> Option<Secret> {
-    let upper = name.to_uppercase();
-    let is_credential = CREDENTIAL_NAMES.iter().any(|ending| upper.ends_with(ending)) || upper.ends_with("_PASS");
-    (is_credential && is_distinctive(value) && !Path::new(value).exists()).then(|| secret(name, value))
+/// The path of the file that holds a credential is not one itself.
+fn is_credential(name: &str, value: &str) -> bool {
+    let name = name.to_uppercase();
+    let has_ending = CREDENTIAL_NAMES.iter().any(|ending| name.ends_with(ending)) || name.ends_with("_PASS");
+    let is_setting = || ETCD_SETTINGS.iter().any(|setting| format!("{}={value}", name.trim_start_matches("ETCD_")).starts_with(setting));
+    has_ending && !is_setting() && !Path::new(value).exists()
 }
 
 /// The credentials of each URL in a text: together, which covers a weak password too, and the password or token alone.

@@ -63,8 +63,7 @@ impl Forms {
         let mut forms = Vec::new();
         for line in secrets.flat_map(str::lines).filter(|line| line.len() >= BYTES_MIN) {
             let is_distinctive = is_distinctive(line);
-            let quoted = serde_json::Value::from(line).to_string();
-            for text in [line, &quoted[1..quoted.len() - 1], &percent_encoded(line)] {
+            for text in [line, &json_escaped(line), &percent_encoded(line)] {
                 forms.push(Form { bytes: text.into(), is_range_end: false, is_distinctive });
             }
             let mut bytes = line.as_bytes().to_vec();
@@ -164,7 +163,12 @@ impl Forms {
     }
 }
 
-fn percent_encoded(text: &str) -> String {
+pub(super) fn json_escaped(text: &str) -> String {
+    let quoted = serde_json::Value::from(text).to_string();
+    quoted[1..quoted.len() - 1].to_owned()
+}
+
+pub(super) fn percent_encoded(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
     text.bytes().map(|byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
 }

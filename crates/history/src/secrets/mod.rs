@@ -1,12 +1,13 @@
 //! The secrets that this process knows, and their masks. Nothing else in ticketcd decides what a secret is or how it is hidden.
 //!
-//! Whoever learns a secret [adds](add) it, and those in the environment are known from the start. Everything that leaves the process
+//! Whoever learns a secret [adds](add) it, and those in the environment and the arguments are known from the start. Everything that leaves the process
 //! passes through one of four masks: [`mask`] for messages, a [`Stream`] for the output of other programs, an [`EventMask`] for the
 //! history, and [`hide`] for commands that must run again later. The list is global because a message can be printed from anywhere.
 //!
 //! A weak secret such as `root` or `password` also occurs by coincidence. Masking it in a message would give it away, and masking it in
 //! etcd's errors or the shop's records could change a verdict. So it is masked only in what the user's own programs write.
 
+mod commands;
 mod discovery;
 mod events;
 mod forms;
@@ -20,6 +21,7 @@ use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
 use itertools::Itertools as _;
 
+pub use commands::{MissingSecret, hidden_in, hide, hide_words, reveal};
 pub use events::EventMask;
 use forms::Forms;
 pub use forms::is_masked;
@@ -27,21 +29,11 @@ pub use forms::is_masked;
 /// Passes the secrets to another process of ticketcd, one in each line.
 const HANDED_OVER: &str = "TICKETCD_MASKED";
 
-/// What [`hide`] puts before the name of a secret.
-const PLACEHOLDER: &str = "{secret.";
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Secret {
     /// The environment variable that holds it, or that can supply it to a later command.
     name: String,
     value: String,
-}
-
-impl Secret {
-    /// What its placeholder stands for. The `@` after a URL's credentials is only there to recognise them.
-    fn in_commands(&self) -> &str {
-        self.value.strip_suffix('@').filter(|_| self.name.contains(discovery::OF_URL)).unwrap_or(&self.value)
-    }
 }
 
 #[derive(Default)]
@@ -53,7 +45,9 @@ struct Known {
 
 static KNOWN: LazyLock<RwLock<Arc<Known>>> = LazyLock::new(|| {
     let variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    RwLock::new(Arc::new(Known::default().with(discovery::in_environment(variables.sorted()))))
+    let arguments = std::env::args_os().filter_map(|argument| argument.into_string().ok());
+    let found = discovery::in_environment(variables.sorted()).into_iter().chain(discovery::in_own_arguments(arguments));
+    RwLock::new(Arc::new(Known::default().with(found)))
 });
 
 impl Known {
@@ -80,23 +74,6 @@ impl Known {
         let distinctive = all.only(|form| form.is_distinctive);
         Self { secrets, all: Arc::new(all), distinctive: Arc::new(distinctive) }
     }
-
-    fn hide(&self, command: &str) -> String {
-        let secrets = self.secrets.iter().filter(|secret| forms::is_distinctive(&secret.value));
-        let secrets = secrets.sorted_by_key(|secret| std::cmp::Reverse(secret.value.len())).collect_vec();
-        let mut hidden = String::new();
-        let mut rest = command;
-        while let Some(letter) = rest.chars().next() {
-            if let Some(secret) = secrets.iter().find(|secret| rest.starts_with(&secret.value)) {
-                hidden.extend([PLACEHOLDER, &secret.name, "}"]);
-                rest = &rest[secret.in_commands().len()..];
-            } else {
-                hidden.push(letter);
-                rest = &rest[letter.len_utf8()..];
-            }
-        }
-        self.distinctive.mask_text(&hidden).into_owned()
-    }
 }
 
 fn learn(secrets: Vec<Secret>) {
@@ -113,7 +90,7 @@ pub fn add(name: &str, value: &str) {
 
 /// Masks the credentials among the words of a command from now on: those in URLs, and the values of options such as `--api-key`.
 pub fn add_from_command<'word>(words: impl IntoIterator<Item = &'word str>) {
-    learn(discovery::in_command(words));
+    learn(discovery::in_command(&words.into_iter().collect_vec()));
 }
 
 /// The environment variable that tells another process of ticketcd what to mask, if there is anything.
@@ -127,35 +104,9 @@ pub fn mask(message: &str) -> Cow<'_, str> {
     Known::now().distinctive.mask_text(message)
 }
 
-/// A command with `{secret.NAME}` in place of each secret.
-pub fn hide(command: &str) -> String {
-    Known::now().hide(command)
-}
-
-/// The names of the secrets that [`hide`] has taken out of a command.
-pub fn hidden_in(command: &str) -> impl Iterator<Item = &str> {
-    let names = command.split(PLACEHOLDER).skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
-    names.filter(|name| discovery::is_variable_name(name)).unique()
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("a command contained a secret, which was recorded as {PLACEHOLDER}{0}}}; put the secret into the environment variable {0}")]
-pub struct MissingSecret(String);
-
-/// Undoes [`hide`].
-///
-/// # Errors
-/// When a secret is neither known nor in the environment.
-pub fn reveal(command: &str) -> Result<String, MissingSecret> {
-    let mut revealed = command.to_owned();
-    for name in hidden_in(command) {
-        let known = Known::now().secrets.iter().find(|secret| secret.name == name).map(|secret| secret.in_commands().to_owned());
-        let value = known.or_else(|| std::env::var(name).ok()).filter(|value| !value.is_empty());
-        let value = value.ok_or_else(|| MissingSecret(name.to_owned()))?;
-        add(name, &value);
-        revealed = revealed.replace(&format!("{PLACEHOLDER}{name}}}"), &value);
-    }
-    Ok(revealed)
+/// The same for what the user's program has printed, where weak secrets are masked too. Call it before you shorten the text.
+pub fn mask_output(output: &str) -> Cow<'_, str> {
+    Known::now().all.mask_text(output)
 }
 
 /// Masks output that arrives in pieces, even if a secret is split between two of them.

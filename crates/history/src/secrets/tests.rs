@@ -101,27 +101,49 @@ fn credentials_are_recognised_in_the_environment() {
         ("ETCDCTL_USER", "root:hunter2"),
         ("GITHUB_TOKEN", "ghs_\"abc"),
         ("USE_TOKEN", "true"),
+        ("ETCD_INITIAL_CLUSTER_TOKEN", "etcd-cluster"),
         ("PWD", "/home/ann-1"),
         ("PAGE", "http://host:8080/a@b"),
     ];
     let known = Known::default().with(discovery::in_environment(variables.iter().map(|(name, value)| ((*name).into(), (*value).into()))));
     let text = r#"http://ci:pw@mirror/ p@ss-1 token-22 with/slash hunter2 "ghs_\"abc" ghs_%22abc"#;
     assert_eq!(known.distinctive.mask_text(text), r#"http://***@mirror/ *** *** *** *** "***" ***"#);
-    let harmless = "true /home/ann-1 http://host:8080/a@b root";
+    let harmless = "true etcd-cluster /home/ann-1 http://host:8080/a@b root";
     assert_eq!(known.all.mask_text(harmless), harmless);
 }
 
 #[test]
 fn credentials_are_taken_out_of_commands() {
-    let hidden = |command: &str| Known::default().with(discovery::in_command([command])).hide(command);
-    assert_eq!(hidden("buy --api-key key-123 --api-key='key-456'"), "buy --api-key {secret.API_KEY} --api-key='{secret.API_KEY_2}'");
-    assert_eq!(
-        hidden("DB_PASS=hunter2 curl http://me:pw@host"),
-        "DB_PASS={secret.DB_PASS} curl http://{secret.URL_USER_AND_PASSWORD}@host"
-    );
-    for harmless in ["ctl --password \"$PASSWORD\" http://me:$PASSWORD@host", "--auth-token=jwt,ttl=1m", "--token --verbose-1"] {
-        assert_eq!(hidden(harmless), harmless);
+    let hidden = |words: &[&str]| commands::hide_known(&Known::default().with(discovery::in_command(words)), words).join("|");
+    for (words, expected) in [
+        (&["buy --api-key key-123 --api-key='key 456'"][..], "buy --api-key {secret.API_KEY} --api-key='{secret.API_KEY_2}'"),
+        (&["DB_PASS=hunter2 curl http://me:pw@host"], "DB_PASS={secret.DB_PASS} curl http://{secret.URL_USER_AND_PASSWORD}@host"),
+        (&["sun", "--password", "sun", "--token=1 2"], "sun|--password|{secret.PASSWORD}|--token={secret.TOKEN}"),
+        (&["curl 'https://ops/?a=1&token=abc&b=2'"], "curl 'https://ops/?a=1&token={secret.TOKEN}&b=2'"),
+        (&["curl -H 'A: Bearer abc' -u me:hunter2;"], "curl -H 'A: Bearer {secret.BEARER_TOKEN}' -u me:{secret.PASSWORD};"),
+    ] {
+        assert_eq!(hidden(words), expected);
     }
-    assert_eq!(hidden_in("a {secret.ONE} {secret.} {secret.TWO}{secret.ONE}").collect_vec(), ["ONE", "TWO"]);
+    let references = "ctl --password \"$PASSWORD\" http://me:$PASSWORD@host --token={secret.TOKEN}";
+    for harmless in [references, "--auth-token=jwt,ttl=1m", "a --token --verbose-1 --use-token=true", "exec --user 1000:1000 é"] {
+        assert_eq!(hidden(&[harmless]), harmless);
+    }
+    assert_eq!(hidden_in("a {secret.ONE} {secret.} {secret.TWO:url}{secret.ONE}").collect_vec(), ["ONE", "TWO"]);
     assert!(reveal("{secret.TICKETCD_NO_SUCH_VARIABLE}").unwrap_err().to_string().ends_with("variable TICKETCD_NO_SUCH_VARIABLE"));
+}
+
+#[test]
+fn a_command_comes_back_exactly_however_its_secret_was_encoded() {
+    add("ENCODED", "p@ss\"1!");
+    let command = r#"p@ss"1! p%40ss%221%21 p@ss\"1! p@ss"1""#;
+    assert_eq!(hide(command), r#"{secret.ENCODED} {secret.ENCODED:url} {secret.ENCODED:json} p@ss"1""#);
+    assert_eq!(reveal(&hide(command)).unwrap(), command);
+}
+
+#[test]
+fn credentials_are_recognised_in_the_settings_on_the_command_line() {
+    let arguments =
+        ["run=['buy', '--api-key', 'key-123']", "hooks.start=start --token token-1", "--secret=etcd-tls", "--secret", "etcd-tls"];
+    let found = discovery::in_own_arguments(arguments.into_iter().map(str::to_owned));
+    assert_eq!(found.iter().map(|secret| &secret.value).collect_vec(), ["key-123", "token-1"]);
 }

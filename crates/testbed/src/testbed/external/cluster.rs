@@ -12,6 +12,7 @@ use ticketcd_client::etcd::{Client, ClientError, Security, variables};
 use ticketcd_history::io_reason;
 use ticketcd_history::left_out::LeftOutMember;
 use ticketcd_history::run_info::EtcdInfo;
+use ticketcd_history::secrets;
 use ticketcd_history::store::CompatibleStore;
 use ticketcd_model::Keyspace;
 use tokio::runtime::Handle;
@@ -257,5 +258,7 @@ pub fn password(user: &str, file: Option<&Path>) -> Result<String, ExternalError
     let unreadable = |error| ExternalError(format!("cannot read {}: {}", path.display(), io_reason(&error)));
     let mut line = String::new();
     BufReader::new(fs::File::open(path).map_err(unreadable)?).read_line(&mut line).map_err(unreadable)?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    let password = line.trim_end_matches(['\r', '\n']);
+    secrets::add(variables::PASSWORD, password);
+    Ok(password.to_owned())
 }

@@ -9,6 +9,7 @@ use nix::unistd::Pid;
 use ticketcd_base::printable;
 use ticketcd_base::settings::units::Span;
 use ticketcd_history::io_reason;
+use ticketcd_history::secrets;
 use tokio::process::Command;
 
 use super::ExternalError;
@@ -51,7 +52,7 @@ fn beginning_of(mut file: File) -> String {
     let mut bytes = Vec::new();
     // What cannot be read is left out: the exit status is there in any case.
     let _ = file.rewind().and_then(|()| file.take(ERROR_BYTES_MAX).read_to_end(&mut bytes));
-    printable::cell(String::from_utf8_lossy(&bytes).trim())
+    printable::cell(secrets::mask_output(&String::from_utf8_lossy(&bytes)).trim())
 }
 
 #[cfg(test)]

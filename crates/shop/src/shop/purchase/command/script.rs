@@ -13,6 +13,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use serde_json::Value;
+use ticketcd_history::secrets;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::error::Elapsed;
@@ -58,7 +59,7 @@ pub struct Script {
 impl Program {
     /// Starts a process of the script, in a process group of its own.
     pub fn start(&self) -> Result<Script, ScriptError> {
-        let name = self.command.join(" ");
+        let name = secrets::hide_words(&self.command.iter().map(String::as_str).collect::<Vec<_>>()).join(" ");
         let not_started = |error: io::Error| ScriptError::NotStarted { script: name.clone(), error };
         let program = self.command.first().map_or("", String::as_str);
         let mut scratch = self.scratch.lock();
@@ -123,7 +124,7 @@ impl Script {
         self.explain(read).await?;
         self.has_written = true;
         serde_json::from_slice(&line).map_err(|error| {
-            let line: String = String::from_utf8_lossy(&line).trim_end().chars().take(SHOWN_LETTERS).collect();
+            let line: String = secrets::mask_output(&String::from_utf8_lossy(&line)).trim_end().chars().take(SHOWN_LETTERS).collect();
             ScriptError::MalformedLine { script: self.name.clone(), line, error }
         })
     }
