@@ -96,7 +96,7 @@ mod tests {
             (existing, "existing cluster at https://127.0.0.1:1, under a new prefix below ticketcd/, and remove them"),
             (&format!("{existing}prefix = 'app/'\nkeep_data = true"), "under the prefix app/, and leave them there"),
             (&format!("load.buyers = 77\n{existing}"), "from 77 clients"),
-            ("cluster.flags = ['--name={secret.MINE}']", "your secret MINE"),
+            ("cluster.flags = ['--cors={secret.MINE}']", "your secret MINE"),
         ] {
             assert!(actions(text).contains(shown), "{text}: {}", actions(text));
         }
