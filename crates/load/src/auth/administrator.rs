@@ -141,6 +141,12 @@ impl Administrator {
         }
     }
 
+    /// The operation of the quiet part of a cycle. It changes nothing, but every turn counts towards the load, so it must send something.
+    async fn read_a_key(&mut self) -> bool {
+        let key = self.shared.random_area_key(&mut Generator::new(&mut self.rng));
+        self.send(Request::Range(get(key))).await
+    }
+
     /// Picks a role. If its user still has the permission, takes the permission away and then tries to use it. Otherwise deletes the role.
     /// Returns whether etcd gave a definite response.
     async fn revoke_or_delete_random_role(&mut self) -> bool {
@@ -266,12 +272,9 @@ impl Worker for Administrator {
     /// Makes and records one change, and then pauses. If no change is due, it only pauses and reports success.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
-            if !self.should_change_permissions() && self.should_alarm_be_active() == self.alarm_may_be_active {
-                tokio::time::sleep(PAUSE_BETWEEN_CHANGES).await;
-                return true;
-            }
+            let is_change_due = self.should_change_permissions() || self.should_alarm_be_active() != self.alarm_may_be_active;
             let sent = self.client.sink().now();
-            let responded = self.make_next_change().await;
+            let responded = if is_change_due { self.make_next_change().await } else { self.read_a_key().await };
             record_operation_end(&self.client, Purpose::Admin, due, sent, responded).await;
             tokio::time::sleep(PAUSE_BETWEEN_CHANGES).await;
             responded
