@@ -319,7 +319,8 @@ async fn the_load_ends_before_the_quota_is_reached() {
     let large = "name = \"large\"\n[load]\nbuyers = 8\narrivals.closed = { think = \"100ms\" }\nwarm_up = \"100ms\"\nworkload.kv = { val_size = 30000, key_space_size = 50 }\n";
     fs::write(cluster.directory.path().join("large.toml"), large).unwrap();
     let output = cluster.run_until(Until::Stopped, &["run", "large.toml", "--seed", "1", "--out", "large"], &cluster.url(0)).await;
-    output.expect_code(0).expect_unwrapped("Stopping the load before the cluster rejects writes");
+    output.expect_code(2).expect_unwrapped("Stopping the load before the cluster rejects writes");
+    output.expect_unwrapped("The load did not run to its end, because the database came near its quota");
     assert!(cluster.result("large")["notes"].to_string().contains("The load was stopped early"), "{output}");
     let status = cluster.client(0).await.status(TIMEOUT).await.unwrap();
     assert!(status.errors.is_empty() && status.database_bytes.unsigned_abs() < QUOTA, "{status:?}");

@@ -125,7 +125,7 @@ fn the_action_tests_an_etcd_that_the_job_has_built() {
     }
     let scenario = fs::read_to_string(job.at("out/scenario.toml")).unwrap();
     assert!(scenario.contains("/bin/etcd"), "{scenario}");
-    assert!(text.contains("budget: 60 s") && text.contains("seed 5"), "{text}");
+    assert!(text.contains("seed 5"), "{text}");
     // A second run never writes into the directory of the first, and builds nothing again.
     let again = job.action("quickstart", "", "latest");
     assert_eq!(again.status.code(), Some(64), "{}", String::from_utf8_lossy(&again.stderr));

@@ -153,6 +153,12 @@ impl Ended {
         self.result.program.as_ref().unwrap()
     }
 
+    /// A request that the proxy could not record might have excused any warning, so the run is unknown for that reason, and for no other.
+    fn expect_only_warnings_unchecked(&self) {
+        let reason = "Some warnings were not checked: the proxy could not record some reads, writes or watch events.";
+        assert_eq!((self.code, &self.result.reasons[..]), (Some(2), &[reason.to_owned()][..]));
+    }
+
     /// Their kinds, in alphabetical order.
     fn warnings(&self) -> Vec<&str> {
         let mut kinds: Vec<&str> = self.program().warnings.iter().map(|group| group.kind.as_str()).collect();

@@ -80,7 +80,9 @@ fn a_machine_without_fuse_hunts_without_faults_of_disks() {
     };
     let seed = (1..10_000).find(loses_only_power).unwrap().to_string();
     let directory = tempfile::tempdir().unwrap();
-    let output = ticketcd_via(&without_fuse, &["hunt", "--seed", &seed, "--runs", "1", "--json"]).current_dir(directory.path()).run();
+    let output = ticketcd_via(&without_fuse, &["hunt", "--seed", &seed, "--runs", "1", "--json", "--skip-unavailable-faults"])
+        .current_dir(directory.path())
+        .run();
     output.expect_stderr("skipped: disk faults");
     assert_eq!(output.json()["runs"][0]["faults"], Value::Array(Vec::new()), "{output}");
 }

@@ -42,7 +42,7 @@ fn assert_found(ended: &Ended) {
 
 #[tokio::test]
 async fn a_lost_update_between_two_processes_is_found() {
-    let Some(ended) = lose_an_update(&[], &["--fail-on-warnings"]).await else { return };
+    let Some(ended) = lose_an_update(&[], &[]).await else { return };
     assert_found(&ended);
 
     // Without the collector's events there is no log in which to find it.
@@ -56,7 +56,7 @@ async fn a_lost_update_between_two_processes_is_found() {
 async fn the_portable_path_finds_it_with_lsof() {
     require(Prerequisite::Ps);
     require(Prerequisite::Lsof);
-    let Some(ended) = lose_an_update(&[PORTABLE], &["--fail-on-warnings"]).await else { return };
+    let Some(ended) = lose_an_update(&[PORTABLE], &[]).await else { return };
     assert_found(&ended);
 }
 
@@ -68,7 +68,7 @@ async fn where_processes_are_unknown_every_output_says_that_warnings_were_not_ch
     fs::write(&lsof, "#!/bin/sh\nexit 1\n").unwrap();
     fs::set_permissions(&lsof, fs::Permissions::from_mode(0o755)).unwrap();
     let path = format!("{}:{}", tools.path().display(), env::var("PATH").unwrap());
-    let Some(ended) = lose_an_update(&[PORTABLE, ("PATH", &path)], &["--fail-on-warnings"]).await else { return };
+    let Some(ended) = lose_an_update(&[PORTABLE, ("PATH", &path)], &[]).await else { return };
 
     assert_eq!((ended.code, ended.program().etcd, ended.warnings()), (Some(2), Verdict::Pass, Vec::new()));
     let reason = ended.program().warnings_unchecked.as_ref().unwrap();
@@ -81,8 +81,8 @@ async fn where_processes_are_unknown_every_output_says_that_warnings_were_not_ch
     assert!(ended.summary.contains("could not rule out any kind of warning"), "{}", ended.summary);
     assert_eq!(files[2].matches("<error").count(), 1 + 10, "one for the run, and one for each kind of warning");
 
-    // Without the flag the run passes, and still says so.
-    let scenario = ended.run.read("run/scenario.toml").replace("fail_on_warnings = true", "fail_on_warnings = false");
+    // If every warning is accepted, the run passes, and still says so.
+    let scenario = ended.run.read("run/scenario.toml") + "\n[program]\nfail_on_warnings = false\n";
     fs::write(ended.run.path("run/scenario.toml"), scenario).unwrap();
     let lenient = ticketcd_report::build(&ended.run.path("run"), ticketcd::scenario::terms).unwrap().result;
     assert_eq!((lenient.exit_code, lenient.program.unwrap().warnings_unchecked.as_ref()), (0, Some(reason)));

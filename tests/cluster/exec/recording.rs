@@ -159,7 +159,7 @@ async fn members_are_listed_with_the_proxy_and_what_it_does_not_know_is_passed_o
     let lock = etcd.lock("lock", Some(etcd_client::LockOptions::new().with_lease(lease))).await.unwrap();
     etcd.unlock(lock.key()).await.unwrap();
     let ended = run.exit(0).await;
-    assert_eq!(ended.code, Some(0));
+    ended.expect_only_warnings_unchecked();
     let unrecorded: Vec<_> = ended.program().unrecorded.iter().map(|(method, count)| format!("{count} {method}")).collect();
     let expected = [
         "1 etcdserverpb.Cluster/MemberList",
@@ -209,7 +209,8 @@ fn every_kind_of_request_passes_the_checks_under_faults() {
     let arguments = ["--set", flags, "--set", kill, "--set", "load.duration=5m", "--set", "program.begins_with_key=ticketcd/"];
     let program = [vec!["sh", "-c", api, ticketcd.to_str().unwrap()], set_flags(&end)].concat();
     let ended = Run::start(&arguments, &program).wait();
-    assert_eq!(ended.code, Some(0));
+    // Its oversized requests are not recorded.
+    ended.expect_only_warnings_unchecked();
     let evidence = [
         ("branch", "compares"),
         ("reads", "keys"),
@@ -233,7 +234,8 @@ async fn a_response_that_is_too_large_to_record_reaches_the_program() {
     assert_eq!(etcd.txn(many).await.unwrap().op_responses().len(), 70);
     etcd.get("large", None).await.unwrap();
     let ended = run.exit(0).await;
-    assert_eq!((ended.code, ended.check("reads").evidence["keys"]), (Some(0), 1));
+    ended.expect_only_warnings_unchecked();
+    assert_eq!(ended.check("reads").evidence["keys"], 1);
     assert!(recorded(&ended).contains("the response is too large to record"));
 }
 

@@ -46,7 +46,7 @@ async fn resume_after_restore(bump: u64) -> (bool, Ended) {
 #[tokio::test]
 async fn a_watch_that_resumes_from_a_lost_revision_gets_a_warning() {
     let (is_cancelled, ended) = resume_after_restore(0).await;
-    assert_eq!((is_cancelled, ended.code, ended.warnings()), (false, Some(0), vec!["watch_ahead"]));
+    assert_eq!((is_cancelled, ended.code, ended.warnings()), (false, Some(7), vec!["watch_ahead"]));
     assert_eq!(ended.result.restores[0].lost_writes, 1);
 }
 

@@ -69,7 +69,7 @@ async fn resume_a_watch(given: &Given, mut broken: etcd_client::WatchStream, car
 }
 
 async fn run(care: Care) -> Ended {
-    let (run, given) = Run::waiting(&["--set", FAULTS, "--set", "program.begins_with_key=counter", "--fail-on-warnings"], "").await;
+    let (run, given) = Run::waiting(&["--set", FAULTS, "--set", "program.begins_with_key=counter"], "").await;
     let mut etcd = given.connect().await;
     let watch = etcd.watch("config", None).await.unwrap();
     etcd.put("counter", "0", None).await.unwrap();
@@ -96,7 +96,7 @@ async fn a_careless_client_is_warned_about_and_etcd_is_not_accused() {
     assert!(ended.summary.contains("etcd kept its guarantees, so the fix belongs in the program"));
     assert!(files[2].contains("(call ") && !ended.summary.contains("(call "), "call ids are details");
 
-    // They are warnings unless the scenario says otherwise.
+    // They are only shown if the scenario accepts every warning.
     let scenario = ended.run.read("run/scenario.toml").replace("fail_on_warnings = true", "fail_on_warnings = false");
     std::fs::write(ended.run.path("run/scenario.toml"), scenario).unwrap();
     let lenient = ticketcd_report::build(&ended.run.path("run"), ticketcd::scenario::terms).unwrap().result;

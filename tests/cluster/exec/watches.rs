@@ -26,27 +26,27 @@ fn has_event(response: &WatchResponse, key: &str) -> bool {
 }
 
 /// A run, and a stream with an ordinary watch.
-async fn start(arguments: &[&str]) -> (Run, Client, WatchStream) {
-    let (run, given) = Run::waiting(arguments, "").await;
+async fn start() -> (Run, Client, WatchStream) {
+    let (run, given) = Run::waiting(&[], "").await;
     let mut etcd = given.connect().await;
     let mut stream = etcd.watch("ordinary", None).await.unwrap();
     until(&mut stream, WatchResponse::created).await;
     (run, etcd, stream)
 }
 
-/// Ends the run, which must pass with the ordinary watch still being checked.
-async fn pass(run: Run, mut etcd: Client, mut stream: WatchStream) -> Ended {
+/// Ends the run, in which the ordinary watch must still have been checked.
+async fn end(run: Run, mut etcd: Client, mut stream: WatchStream) -> Ended {
     etcd.put("ordinary", "value", None).await.unwrap();
     until(&mut stream, |response| has_event(response, "ordinary")).await;
     let ended = run.exit(0).await;
-    assert_eq!((ended.code, ended.check("watch").verdict, ended.warnings()), (Some(0), Verdict::Pass, Vec::new()));
+    assert_eq!((ended.check("watch").verdict, ended.warnings()), (Verdict::Pass, Vec::new()));
     assert!(ended.check("watch").evidence["events"] > 0);
     ended
 }
 
 #[tokio::test]
 async fn an_id_is_cancelled_and_used_again_without_waiting() {
-    let (run, etcd, mut stream) = start(&["--fail-on-warnings"]).await;
+    let (run, etcd, mut stream) = start().await;
     for _ in 0..20 {
         stream.watch("key", with_id(7)).await.unwrap();
         stream.cancel(7).await.unwrap();
@@ -54,12 +54,13 @@ async fn an_id_is_cancelled_and_used_again_without_waiting() {
     for _ in 0..20 {
         until(&mut stream, WatchResponse::canceled).await;
     }
-    assert_eq!(pass(run, etcd, stream).await.check("watch").evidence["watches"], 21);
+    let ended = end(run, etcd, stream).await;
+    assert_eq!((ended.code, ended.check("watch").evidence["watches"]), (Some(0), 21));
 }
 
 #[tokio::test]
 async fn events_of_a_cancelled_watch_arrive_under_its_reused_id() {
-    let (run, mut etcd, mut stream) = start(&[]).await;
+    let (run, mut etcd, mut stream) = start().await;
     stream.watch("old", with_id(7)).await.unwrap();
     until(&mut stream, WatchResponse::created).await;
     // Far more than the stream's flow control window: most events wait in the member, where the confirmations overtake them.
@@ -74,27 +75,29 @@ async fn events_of_a_cancelled_watch_arrive_under_its_reused_id() {
     let first = until(&mut stream, |response| !response.events().is_empty()).await;
     assert!(has_event(&first, "old"), "no event of the old watch was late");
 
-    let ended = pass(run, etcd, stream).await;
+    let ended = end(run, etcd, stream).await;
+    ended.expect_only_warnings_unchecked();
     assert_eq!(ended.program().unrecorded[UNRECORDED], 1);
     assert!(ended.program().warnings_unchecked.is_some());
 }
 
 #[tokio::test]
 async fn events_under_the_id_minus_one_are_no_progress_notifications() {
-    let (run, mut etcd, mut stream) = start(&[]).await;
+    let (run, mut etcd, mut stream) = start().await;
     stream.watch("key", with_id(-1)).await.unwrap();
     until(&mut stream, WatchResponse::created).await;
     for _ in 0..5 {
         etcd.put("key", "value", None).await.unwrap();
         assert_eq!(until(&mut stream, |response| has_event(response, "key")).await.watch_id(), -1);
     }
-    let ended = pass(run, etcd, stream).await;
+    let ended = end(run, etcd, stream).await;
+    ended.expect_only_warnings_unchecked();
     assert_eq!((ended.program().unrecorded[UNRECORDED], ended.check("watch").evidence["bookmarks"]), (1, 0));
 }
 
 #[tokio::test]
 async fn a_rejected_duplicate_is_no_broken_watch() {
-    let (run, mut etcd, mut stream) = start(&["--fail-on-warnings"]).await;
+    let (run, mut etcd, mut stream) = start().await;
     stream.watch("key", with_id(7)).await.unwrap();
     until(&mut stream, WatchResponse::created).await;
     etcd.put("key", "watched", None).await.unwrap();
@@ -107,5 +110,6 @@ async fn a_rejected_duplicate_is_no_broken_watch() {
     etcd.put("key", "missed", None).await.unwrap();
     stream.watch("key", with_id(8)).await.unwrap();
     until(&mut stream, WatchResponse::created).await;
-    assert_eq!(pass(run, etcd, stream).await.check("watch").evidence["events"], 2);
+    let ended = end(run, etcd, stream).await;
+    assert_eq!((ended.code, ended.check("watch").evidence["events"]), (Some(0), 2));
 }
