@@ -298,10 +298,7 @@ async fn a_hidden_quota_has_to_be_named_and_a_wrong_one_invalidates_the_run() {
     fs::write(cluster.directory.path().join("large.toml"), large).unwrap();
 
     let output = cluster.run(&["run", "large.toml", "--quota", "16MiB", "--out", "named"], &url).await;
-    assert!(
-        matches!(output.code, Some(0 | 2)) && output.unwrapped().contains("Stopping the load before the cluster rejects writes"),
-        "{output}"
-    );
+    assert!(output.code == Some(2) && output.unwrapped().contains("Stopping the load before the cluster rejects writes"), "{output}");
     cluster.put("others").await;
 
     let output = cluster.run(&["run", "large.toml", "--quota", "2GiB", "--out", "hidden"], &url).await;

@@ -52,7 +52,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("ticketcd exec docs/examples/kubernetes/scenario.toml -- docs/examples/kubernetes/run.sh", EXAMPLE),
     ("ticketcd verify --endpoints $KINE_ENDPOINT", ON_KINE),
     ("ticketcd run kubernetes --endpoints $KINE_ENDPOINT --skip-unavailable-faults", ON_KINE),
-    ("ticketcd capacity kubernetes --endpoints $KINE_ENDPOINT", ON_KINE),
+    ("ticketcd capacity kubernetes --endpoints $KINE_ENDPOINT --skip-unavailable-faults", ON_KINE),
     ("ticketcd run hard-concert --etcd ./bin/etcd --fail-fast", "it is the reader's build; tests/cluster/sale.rs runs the scenario"),
     ("ticketcd verify --etcd ./bin/etcd", VERIFIED),
     ("ticketcd verify --etcd ./bin/etcd --out ticketcd-report", VERIFIED),

@@ -298,8 +298,12 @@ async fn the_brake_leaves_room_for_the_clean_up() {
     // The tombstones of the first load are as large as its writes. The second has more bytes in flight than the quota has room for.
     let long_keys = "load.workload.kv={put=0,txn=1,txn_ops=50,key_size=400,key_space_size=1000000,sequential_keys=true}";
     for load in [[long_keys, "load.buyers=8"], ["load.workload.kv={val_size=700000,key_space_size=1000}", "load.buyers=128"]] {
-        let (output, result) = run_harmlessly(Until::Stopped, &[load[0], load[1], "load.timeout='10s'"]).await;
-        output.expect_unwrapped("The load was stopped early");
+        let cluster = Neighbourhood::start().await;
+        let output = cluster.run(Until::Stopped, &[load[0], load[1], "load.timeout='10s'"]).run_within(PATIENCE).await;
+        output.expect_code(2).expect_unwrapped("The load was stopped early");
+        let result = cluster.result();
+        assert_eq!(result["reasons"].as_array().unwrap().len(), 1, "only the stop keeps it from passing: {output}");
+        cluster.expect_clean(&output).await;
         let used = result["impact"]["database_bytes_after"].as_i64().unwrap();
         assert!((QUOTA / 8..QUOTA).contains(&used), "{output}");
     }

@@ -78,7 +78,7 @@ fn the_progress_has_one_line_for_each_fault_and_leaves_the_rest_to_verbose() {
 fn a_log_gets_a_line_while_nothing_happens() {
     let out = tempfile::tempdir().unwrap();
     let until = Until::Elapsed { time: "6s", because: "the line comes after four seconds of silence" };
-    let run = command(&words("run sale --members 1 --buyers 2 --rate 20")).until(until);
+    let run = command(&words("run sale --members 1 --buyers 2 --rate 20 --set load.ends_sold_out=false")).until(until);
     run.arg("--out").arg(out.path()).run().expect_code(0).expect_stderr(" s  selling: ");
 }
 
