@@ -19,20 +19,22 @@ use crate::support::{etcd, newest_of_line, read_json, require, ticketcd};
 
 const MS: Nanos = 1_000_000;
 
-/// A light load, of which a third goes to each member.
 const SCENARIO: &str = r#"
     name = "one-fault"
     cluster = { election_timeout = "500ms", heartbeat_interval = "50ms" }
-    program = { recovery_time = "1s" }
     [load]
+    duration = "2m"
+    ends_with_faults = true
+"#;
+
+/// A light load, of which a third goes to each member. It continues the scenario's last table.
+const CLIENTS: &str = r#"
     workload.kv = { put = 1, range = 0, txn = 0, key_space_size = 100, val_size = 512 }
     arrivals.constant.rate = 45
     buyers = 300
     members = "balanced"
     timeout = "10s"
     warm_up = "500ms"
-    duration = "2m"
-    ends_with_faults = true
 "#;
 
 /// Writes and watches through the gateway, and keeps its own diary.
@@ -171,8 +173,8 @@ impl Run {
         // The load ends with the last fault. This one does no harm, and lets the clients see the cluster after the recovery.
         let last = "{ at = '2s', after_previous = true, may_miss = true, inject.defragment.target = 'm1' }";
         let text = format!("fault = [{snapshot} {{ at = '1s', inject.{name} = {{ {table} }} }}, {last}]\n{SCENARIO}");
-        fs::write(directory.path().join("scenario.toml"), &text).unwrap();
         let needs_program = ticketcd::scenario::parse(name, &text).unwrap().fault_plan(1).of_instances().next().is_some();
+        fs::write(directory.path().join("scenario.toml"), if needs_program { text } else { text + CLIENTS }).unwrap();
         let (command, program) = if needs_program { ("exec", &["--", "sh", "-c", PROGRAM][..]) } else { ("run", &[][..]) };
         ticketcd(&[command, "scenario.toml", "--out", "run"]).set(settings).args(program).current_dir(&directory).run().expect_code(0);
         let covered = &read_json(&directory.path().join("run/result.json"))["coverage"]["faults"];

@@ -173,7 +173,7 @@ async fn verify_runs_what_the_store_supports_and_applies_no_bug_of_the_version_t
 async fn capacity_measures_the_store_and_leaves_it_clean() {
     let kine = Kine::start(&[]).await;
     let (_, before) = kine.content().await;
-    let capacity = ["capacity", "kubernetes", "--objective", "update.response.p50 below 5s", "--out", "run"];
+    let capacity = ["capacity", "kubernetes", "--skip-unavailable-faults", "--objective", "update.response.p50 below 5s", "--out", "run"];
     let short = ["--set", "load.arrivals.search.step=1s"];
     let small = ["--set", "load.buyers=32", "--set", "load.workload.kubernetes.objects=100"];
     let end = Until::Elapsed { time: "12s", because: "a search measures rates in steps of time" };
