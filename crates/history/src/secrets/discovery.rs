@@ -9,8 +9,22 @@ use super::forms::is_distinctive;
 use super::{HANDED_OVER, Secret};
 
 /// A variable or an option whose name ends in one of these holds a credential.
-const CREDENTIAL_NAMES: [&str; 11] =
-    ["PASSWORD", "PASSWD", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIALS", "APIKEY", "API_KEY", "ACCESS_KEY", "SECRET_KEY", "PRIVATE_KEY"];
+const CREDENTIAL_NAMES: [&str; 14] = [
+    "PASSWORD",
+    "PASSWD",
+    "PASSPHRASE",
+    "_PASS",
+    "_PWD",
+    "SECRET",
+    "TOKEN",
+    "CREDENTIALS",
+    "APIKEY",
+    "API_KEY",
+    "ACCESS_KEY",
+    "SECRET_KEY",
+    "SECRET_KEY_BASE",
+    "PRIVATE_KEY",
+];
 
 const QUOTES: [char; 2] = ['"', '\''];
 
@@ -39,12 +53,12 @@ pub(super) fn in_environment(variables: impl Iterator<Item = (String, String)>) 
             }
             _ => {
                 // Any program may have set the variable, so its name alone is too weak a hint.
-                if is_credential(&name, &value) && is_distinctive(&value) {
+                let is_service_key = name.ends_with("_KEY") && !value.contains('/');
+                if (is_service_key || is_credential(&name, &value)) && is_distinctive(&value) {
                     secrets.push(secret(&name, &value));
                 }
-                if value.contains("://") {
-                    secrets.extend(named_secrets(&[&value]).filter(|secret| is_distinctive(&secret.value)));
-                }
+                // A URL or a connection string may have one among its parameters.
+                secrets.extend(named_secrets(&[&value]).filter(|secret| is_distinctive(&secret.value)));
                 // curl accepts a proxy without a scheme.
                 let is_bare_proxy = name.to_uppercase().ends_with("_PROXY") && !value.contains("://");
                 let urls = if is_bare_proxy { format!("://{value}") } else { value };
@@ -95,7 +109,8 @@ pub(super) struct NamedValue {
     pub(super) range: Range<usize>,
 }
 
-/// Finds `--token VALUE`, `--token=VALUE`, `TOKEN=VALUE`, `?token=VALUE`, `Bearer VALUE` and `--user NAME:VALUE`.
+/// Finds `--token VALUE`, `--token=VALUE`, `TOKEN=VALUE`, `?token=VALUE`, `X-Api-Key: VALUE`, `Bearer VALUE`, `Basic VALUE` and
+/// `--user NAME:VALUE`.
 pub(super) fn named_values(words: &[&str]) -> Vec<NamedValue> {
     let mut found = Vec::new();
     for (position, word) in words.iter().enumerate() {
@@ -108,7 +123,8 @@ pub(super) fn named_values(words: &[&str]) -> Vec<NamedValue> {
             let (word, range) = match after.strip_prefix('=') {
                 Some(value) if start == 0 && is_option => (position, word.len() - value.len()..word.len()),
                 Some(value) => (position, shell_word(word, word.len() - value.len())),
-                None if after.starts_with(' ') && (is_option || name == "Bearer") => {
+                None if after.starts_with(": ") => (position, shell_word(word, word.len() - after[1..].trim_start().len())),
+                None if after.starts_with(' ') && (is_option || name == "Bearer" || name == "Basic") => {
                     (position, shell_word(word, word.len() - after.trim_start().len()))
                 }
                 None if after.is_empty() && start == 0 && is_option && position + 1 < words.len() => {
@@ -126,6 +142,7 @@ fn named_value(name: &str, word: usize, range: Range<usize>, text: &str) -> Opti
     let name = name.trim_start_matches('-').replace('-', "_").to_uppercase();
     let (name, range) = match name.as_str() {
         "BEARER" => ("BEARER_TOKEN".to_owned(), range),
+        "BASIC" if is_distinctive(&text[range.clone()]) => ("BASIC_CREDENTIALS".to_owned(), range),
         "USER" | "U" => {
             let password = range.start + text[range.clone()].find(':')? + 1..range.end;
             // Docker's `--user` takes a user and a group.
@@ -154,7 +171,7 @@ fn secret(name: &str, value: &str) -> Secret {
 /// The path of the file that holds a credential is not one itself.
 fn is_credential(name: &str, value: &str) -> bool {
     let name = name.to_uppercase();
-    let has_ending = CREDENTIAL_NAMES.iter().any(|ending| name.ends_with(ending)) || name.ends_with("_PASS");
+    let has_ending = CREDENTIAL_NAMES.iter().any(|ending| name.ends_with(ending));
     let is_setting = || ETCD_SETTINGS.iter().any(|setting| format!("{}={value}", name.trim_start_matches("ETCD_")).starts_with(setting));
     has_ending && !is_setting() && !Path::new(value).exists()
 }
@@ -196,4 +213,24 @@ fn percent_decoded(text: &str) -> String {
         }
     }
     String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn values(secrets: Vec<Secret>) -> Vec<String> {
+        secrets.into_iter().map(|secret| secret.value).collect()
+    }
+
+    #[test]
+    fn headers_and_connection_strings_have_credentials_too() {
+        let words =
+            ["buy", "-H", "X-Api-Key: header-1", "-H", "Authorization: Basic YWRhOnB3MQ==", "-H", "Accept: text/plain", "Basic usage"];
+        assert_eq!(values(in_command(&words)), ["header-1", "YWRhOnB3MQ=="]);
+        let variables =
+            [("STRIPE_KEY", "sk_live_1"), ("DB_PWD", "letmein-2"), ("DSN", "host=db password=letmein-3"), ("TLS_KEY", "/no/key.pem")];
+        let found = in_environment(variables.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
+        assert_eq!(values(found), ["sk_live_1", "letmein-2", "letmein-3"]);
+    }
 }
