@@ -112,3 +112,15 @@ async fn no_process_of_the_program_outlives_a_run_that_is_killed() {
     signal(run.ticketcd.id(), Signal::SIGKILL);
     eventually("the program is gone", async || !given.processes.into_iter().any(is_alive)).await;
 }
+
+#[tokio::test]
+async fn a_program_that_gives_up_during_a_fault_does_not_pass() {
+    let kill = "fault=[{ at = '0s', inject.kill = { target = 'm1', restart_after = '5s' } }]";
+    let (run, given) = Run::waiting(&["--set", kill, "--set", "program.begins_with_key=key"], "").await;
+    // The member may be killed before it responds.
+    let _ = given.connect().await.put("key", "value", None).await;
+    eventually("the member is killed", async || run.read("run/faults.jsonl").contains("injected")).await;
+    let ended = run.exit(0).await;
+    assert_eq!(ended.code, Some(2));
+    assert!(ended.summary.contains("The program ended during fault 1"), "{}", ended.summary);
+}

@@ -36,6 +36,13 @@ pub(super) fn entries<'run>(statistics: &'run Statistics, amounts: Amounts, waiv
     entries
 }
 
+/// A program that has ended by itself during a fault may have died of it, and was not there for the recovery. `ended` is when it did.
+pub(super) fn unless_program_left<'run>(entry: Entry<'run>, ended: Nanos) -> Entry<'run> {
+    let (Subject::Fault(_, fault), Outcome::Tested) = (&entry.subject, &entry.outcome) else { return entry };
+    let is_missed = fault.is_active(ended, ended) && !fault.only_slows() && miss(fault) != Miss::Allowed;
+    if is_missed { Entry { outcome: Outcome::NotTested(Gap::ProgramEnded, Unknown), ..entry } } else { entry }
+}
+
 /// An older history may not say which faults were random, so any of them may have been.
 fn miss(fault: &FaultHistory) -> Miss {
     fault.assessment.map(|held| held.miss).or(fault.miss).unwrap_or(Miss::AmongRandom)

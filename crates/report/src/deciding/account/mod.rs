@@ -7,6 +7,7 @@ mod faults;
 #[cfg(test)]
 mod tests;
 
+use ticketcd_history::Nanos;
 use ticketcd_history::event::{LoadStopped, Phase};
 use ticketcd_history::run_info::RequestKind;
 use ticketcd_judge::core::verdict::Verdict;
@@ -91,8 +92,19 @@ pub(crate) fn entries<'run>(facts: RunFacts<'run>, statistics: &'run Statistics,
             None => Outcome::Tested,
         },
     }));
-    entries.extend(faults::entries(statistics, amounts, cut_short_by(facts.known)));
+    let faults = faults::entries(statistics, amounts, cut_short_by(facts.known));
+    match program_ended(facts, statistics) {
+        Some(ended) => entries.extend(faults.into_iter().map(|fault| faults::unless_program_left(fault, ended))),
+        None => entries.extend(faults),
+    }
     entries
+}
+
+/// When the user's program ended the load by exiting, if it did.
+fn program_ended(facts: RunFacts<'_>, statistics: &Statistics) -> Option<Nanos> {
+    let program = facts.program.filter(|_| statistics.model == Some(LoadModel::Program) && !statistics.interrupted)?;
+    let was_stopped = program.exit.as_ref()?.stopped || program.instances.iter().any(|instance| instance.exit.stopped);
+    statistics.timeline.began(Phase::LoadOver).filter(|_| !was_stopped)
 }
 
 /// The account, in the form that a result needs.

@@ -42,6 +42,7 @@ pub(crate) enum Gap<'run> {
     Trouble(Option<&'run str>),
     AfterLoad,
     AfterSale,
+    ProgramEnded,
     NotSoldOut {
         sold: u64,
         stock: u64,
@@ -94,6 +95,7 @@ impl fmt::Display for Gap<'_> {
             Self::Trouble(reason) => out.write_str(reason.unwrap_or("the run ended before the fault could begin")),
             Self::AfterLoad => out.write_str("it came after the load had ended, so it does not count as tested"),
             Self::AfterSale => out.write_str("the sale was already over, so the fault could not interrupt it"),
+            Self::ProgramEnded => out.write_str("the program ended while it was active, so the program's recovery was not tested"),
             Self::NotSoldOut { sold, stock } => write!(out, "it ended with {} of {} sold", count(*sold), counted(*stock, "ticket")),
             Self::NoEffect => out.write_str("it had no effect, so it does not count as tested"),
             Self::Silenced { by } => write!(out, "it had no effect while fault {by} was in the way, so it does not count as tested"),
@@ -111,6 +113,10 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
         (Subject::Fault(..), Gap::AfterLoad) => {
             write!(out, "{name}, came after the load had ended. Schedule it earlier, or use a longer load.")
         }
+        (Subject::Fault(..), Gap::ProgramEnded) => write!(
+            out,
+            "The program ended during {subject}, and may have given up because of it. Keep the program running until after the fault."
+        ),
         (Subject::Fault(..), Gap::AfterSale) => write!(
             out,
             "The sale was over before {subject}, so that fault tested nothing. Sell more tickets (--tickets), or give the fault a share \
