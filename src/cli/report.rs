@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::ValueHint;
+use ticketcd_history::run_dir::RunDir;
 
 use ticketcd_report::{Report, export, index, matrix, matrix_page};
 
@@ -60,6 +61,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     if let (true, Some(flag)) = (is_several, exported) {
         return Err(Failure::Usage(format!("{flag} is for one run, but {} contains several: pass one of them", args.path.display())));
     }
+    refuse_overwriting_the_run(args)?;
     let page = match (is_several, args.path.join(matrix::MATRIX).exists()) {
         (false, _) => write_report(args)?,
         (true, false) => write_index(&args.path)?,
@@ -74,6 +76,24 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         open(&page)?;
     }
     Ok(exit)
+}
+
+/// An export replaces the file that the user names, but it must not cost the recording, or another export of the same command.
+fn refuse_overwriting_the_run(args: &Args) -> Result<(), Failure> {
+    let run = RunDir::new(&args.path);
+    let recorded: Vec<_> = [run.history(), run.run_info(), run.scenario()].iter().filter_map(|file| file.canonicalize().ok()).collect();
+    let paths: Vec<&PathBuf> = args.csv_exports().map(|(_, path, _)| path).collect();
+    #[cfg(feature = "parquet")]
+    let paths: Vec<&PathBuf> = paths.into_iter().chain(&args.parquet).collect();
+    for (position, path) in paths.iter().enumerate() {
+        let clash = match path.canonicalize() {
+            Ok(existing) if recorded.contains(&existing) => "is part of the run's recording",
+            _ if paths[..position].contains(path) => "is given for two exports",
+            _ => continue,
+        };
+        return Err(Failure::Usage(format!("{} {clash}; choose another name for the export", path.display())));
+    }
+    Ok(())
 }
 
 /// Whether it holds runs, or is a matrix, and is no run itself.

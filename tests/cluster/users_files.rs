@@ -134,3 +134,13 @@ fn our_own_index_and_manual_pages_are_replaced() {
         command(&["man", "pages"]).run().expect_code(0);
     }
 }
+
+#[test]
+fn an_export_never_replaces_the_recording() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |arguments: &[&str]| ticketcd(arguments).current_dir(&directory).run();
+    run(&["history", "generate", "--operations", "200", "--out", "run"]).expect_code(0);
+    run(&["report", "run", "--csv", "./run/history.zst"]).expect_code(64).expect_unwrapped("part of the run's recording");
+    run(&["report", "run", "--csv", "all.csv", "--orders-csv", "all.csv"]).expect_code(64).expect_unwrapped("two exports");
+    run(&["check", "run"]).expect_code(0);
+}
