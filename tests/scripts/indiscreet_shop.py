@@ -5,22 +5,22 @@ import sys
 import urllib.request
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-left = {}
+left: dict[str, int] = {}
 
 
-def b64(text):
+def b64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
-def etcd(method, **body):
+def etcd(method: str, **body: object) -> None:
     urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{sys.argv[2]}/v3/kv/{method}", json.dumps(body).encode()).read()
 
 
-def prefix(key):
+def prefix(key: str) -> dict[str, str]:
     return {"key": b64(key), "range_end": b64(key[:-1] + chr(ord(key[-1]) + 1))}
 
 
-def note_use(token):
+def note_use(token: str) -> None:
     print("token", token, "arguments", *sys.argv[3:], flush=True)
     key = "/api-keys/" + token
     # Its neighbours on both sides are written before and after it.
@@ -37,7 +37,7 @@ def note_use(token):
 
 
 class Shop(BaseHTTPRequestHandler):
-    def do_POST(self):
+    def do_POST(self) -> None:
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         status = 201
         if self.path == "/events":
