@@ -72,7 +72,8 @@ pub(super) struct Connection {
     #[arg(long, env = "ETCDCTL_ENDPOINTS", value_delimiter = ',', default_value = "127.0.0.1:2379")]
     endpoints: Vec<String>,
 
-    /// Key prefix of the shop. Nothing outside it is written. Pass an empty prefix for a shop that has none
+    /// Key prefix of the shop. Nothing outside it is written. Pass an empty prefix for a shop that has none, which
+    /// ticketcd then cannot remove
     #[arg(long, default_value = "ticketcd/")]
     prefix: String,
 

@@ -39,10 +39,10 @@ pub(super) const RECOVERY: Duration = Duration::from_secs(2);
 /// Why a scenario does not fit a budget.
 #[derive(Debug, thiserror::Error)]
 pub enum BudgetError {
-    #[error("a budget of {budget} is too short: the run takes at least {needed}; pass a longer --budget")]
+    #[error("a budget of {budget} is too short: on a slow machine, the run can take {needed}; pass a longer --budget")]
     TooShort { budget: Span, needed: Span },
     #[error(
-        "a budget of {budget} is too short: the run takes {needed}. Pass a longer --budget, or test less with --duration {load}{}",
+        "a budget of {budget} is too short: on a slow machine, the run can take {needed}. Pass a longer --budget, or test less with --duration {load}{}",
         if *drops_faults { " --no-faults" } else { "" }
     )]
     LoadTooLong { budget: Span, needed: Span, load: Span, drops_faults: bool },

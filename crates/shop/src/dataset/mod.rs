@@ -58,7 +58,8 @@ pub enum DatasetError {
     Unsuitable(String),
     #[error(
         "the prefix {prefix:?} has keys already ({keys} in total; {what}); nothing was changed. \
-             Choose another prefix, or pass --force, which replaces the keys that ticketcd wrote and leaves all others"
+             Choose another prefix, or pass --force, which replaces the keys that ticketcd wrote and leaves all others. \
+             With an empty prefix, it can replace none"
     )]
     NotEmpty { prefix: String, keys: i64, what: String },
     #[error(

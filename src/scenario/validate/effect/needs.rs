@@ -50,6 +50,13 @@ pub(super) static SCALABLE: Need = Need {
     remedy: "give a number, or remove it",
 };
 
+pub(super) static PEERS: Need = Need {
+    holds: |Scenario { cluster, .. }, _| cluster.members > 1,
+    keys: &["cluster.members"],
+    lack: "a single member has no peers",
+    remedy: "use more members, or remove this setting",
+};
+
 pub(super) static OWN_HEARTBEAT: Need = Need {
     holds: |Scenario { cluster, .. }, _| {
         // A short election timeout is valid only with a short heartbeat interval.

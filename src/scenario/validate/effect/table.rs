@@ -39,6 +39,7 @@ pub(super) static ROWS: &[Row] = &[
     // An objective's metric is checked in `metrics`, and a fault's target when the faults are planned.
     read_by(ALL, &["cluster.*", "known.*", "objective.*", "fault.*", "random_faults.*"]),
     read_if(ALL, &needs::SCALABLE, &["time_scale"]),
+    read_if(ALL, &needs::PEERS, &["cluster.peer_round_trip"]),
     read_if(ALL, &needs::OWN_HEARTBEAT, &["cluster.heartbeat_interval"]),
     read_if(ALL, &needs::OWN_MEMBERS, &["cluster.kubernetes.member_cpu", "cluster.kubernetes.member_memory", "cluster.kubernetes.storage_class"]),
     read_if(ALL, &needs::VOLUMES, &["cluster.kubernetes.storage_size"]),
