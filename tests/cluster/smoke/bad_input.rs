@@ -249,7 +249,7 @@ fn ordinary_mistakes_get_the_right_advice() {
         ("validate mine.toml", "--dry-run"),
         ("quickstart", "ticketcd run quickstart"),
         ("install 3.6", "ticketcd etcd install"),
-        ("run kv --dry-run --strategy optimistic,hodl", "did you mean `hold`?"),
+        ("run quickstart --dry-run --strategy optimistic,hodl", "did you mean `hold`?"),
         ("run kv --dry-run --etcd ./nowhere", "no etcd at ./nowhere"),
     ] {
         without_etcd(directory.path(), line).expect_code(64).expect_text(advice);
@@ -260,7 +260,8 @@ fn ordinary_mistakes_get_the_right_advice() {
 fn the_shorthands_work_on_every_built_in_scenario_and_so_does_their_advice() {
     let directory = tempfile::tempdir().unwrap();
     for scenario in ticketcd::scenario::library().iter().filter(|scenario| !scenario.name.starts_with("exec")) {
-        let dry_run = |flags: &str| without_etcd(directory.path(), &format!("run {} --dry-run {flags}", scenario.name));
+        let dry_run =
+            |flags: &str| without_etcd(directory.path(), &format!("run {} --dry-run --skip-unavailable-faults {flags}", scenario.name));
         let ends_sold_out = ticketcd::scenario::load(scenario.name, &[]).unwrap().load.ends_sold_out;
         dry_run("--clients 7 --rate 500 --duration 11m")
             .expect_code(0)

@@ -39,7 +39,8 @@ pub(super) fn entries<'run>(statistics: &'run Statistics, amounts: Amounts, waiv
 /// A program that has ended by itself during a fault may have died of it, and was not there for the recovery. `ended` is when it did.
 pub(super) fn unless_program_left<'run>(entry: Entry<'run>, ended: Nanos) -> Entry<'run> {
     let (Subject::Fault(_, fault), Outcome::Tested) = (&entry.subject, &entry.outcome) else { return entry };
-    let is_missed = fault.is_active(ended, ended) && !fault.only_slows() && miss(fault) != Miss::Allowed;
+    let was_in_force = fault.assessment.is_some_and(|held| (held.from..held.until).contains(&ended));
+    let is_missed = was_in_force && !fault.only_slows() && miss(fault) != Miss::Allowed;
     if is_missed { Entry { outcome: Outcome::NotTested(Gap::ProgramEnded, Unknown), ..entry } } else { entry }
 }
 
