@@ -63,7 +63,7 @@ pub struct CleanUp<'a> {
     target: &'a Target,
     deleter: Deleter,
     foreign: ForeignKeys,
-    /// Those of the foreign keys that look like ours.
+    /// The foreign keys that look like ours.
     unproven: ForeignKeys,
     /// The keys that have been removed or are still under the prefix, as far as the last page shows.
     keys_in_all: usize,

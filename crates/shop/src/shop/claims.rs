@@ -60,7 +60,7 @@ impl Claims {
     }
 
     /// For each ticket type, the smallest refusal that the confirmations don't explain. A refusal often overtakes the confirmation that
-    /// explains it, so this can be told only at the end.
+    /// explains it, so this is known only at the end.
     pub fn unexplained(&self) -> Vec<Option<Refusal>> {
         let state = self.0.lock();
         let mut smallest: Vec<Option<Refusal>> = vec![None; state.unconfirmed.len()];

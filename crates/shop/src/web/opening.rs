@@ -58,7 +58,7 @@ impl WebShop {
         let reuses_connection = shop.try_description().await?;
         shop.race_limit().await?;
         let limits = Limits { time: opening.timeout, response_bytes: RESPONSE_BYTES_MAX, reuses_connection };
-        // A shop may allow a user only one session, which must then be that of the user's own buyer.
+        // A shop may allow a user only one session, which must then belong to the user's own buyer.
         let second_browsers = shop.second_browsers.values().collect_vec();
         for_each(second_browsers.len(), |browser| shop.admit_buyer(second_browsers[browser], limits)).await?;
         for_each(shop.buyers.len(), |buyer| shop.admit_buyer(&shop.buyers[buyer], limits)).await?;

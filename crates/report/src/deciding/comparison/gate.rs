@@ -40,7 +40,7 @@ pub struct GateRule {
 }
 
 impl GateRule {
-    /// By how much the share of failed operations may grow from that of the baseline. A threshold that was chosen for a latency, such as
+    /// By how much the share of failed operations may grow from the baseline's. A threshold that was chosen for a latency, such as
     /// 40%, would let a candidate fail that share of its operations, so it applies to the baseline's failures instead.
     pub(crate) fn failed_share_threshold(&self, baseline: f64) -> f64 {
         (self.threshold * baseline).max(FAILED_SHARE_SLACK).min(self.threshold)

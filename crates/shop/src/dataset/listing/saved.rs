@@ -16,7 +16,7 @@ pub const SAVED_BYTES_MAX: u64 = 128 << 20;
 #[derive(Serialize, Deserialize)]
 struct Saved {
     ticketcd_catalogue: Vec<ListedEvent>,
-    /// That of the user's file, so that a repeated run is known to have the same catalogue.
+    /// The hash of the user's file, so that a repeated run is known to have the same catalogue.
     sha256: String,
 }
 
