@@ -45,8 +45,11 @@ fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
 fn the_scenarios_objectives_hold_unless_a_flag_replaces_them() {
     let directory = tempfile::tempdir().unwrap();
     let scenario = directory.path().join("slo.toml");
-    std::fs::write(&scenario, "name = 'slo'\nload.workload.kv = {}\nobjective = [{ metric = 'range.response.p99', below = '7ms' }]")
-        .unwrap();
+    std::fs::write(
+        &scenario,
+        "name = 'slo'\nload.workload.kv = { put = 1, range = 1 }\nobjective = [{ metric = 'range.response.p99', below = '7ms' }]",
+    )
+    .unwrap();
     let plan = |flags: &[&str]| ticketcd(&["capacity", "--dry-run"]).arg(&scenario).args(flags).run().expect_code(0).stdout.clone();
     let (own, replaced) = (plan(&[]), plan(&["--objective", "put.response.p99 below 9ms"]));
     assert!(own.contains("range.response.p99 below 7ms") && !own.contains("put.response"), "{own}");

@@ -175,6 +175,9 @@ async def main() -> None:
         threading.Thread(target=follow_stock, daemon=True).start()
     if QUIRK == "waits-for-fault":
         await await_fault()
+        # A shop that never asked etcd again would rightly get the warning `stalled`.
+        while not await asyncio.to_thread(reaches_etcd):
+            await asyncio.sleep(0.1)
     await server.serve_forever()
 
 
