@@ -12,6 +12,7 @@ import os
 import signal
 import sys
 import threading
+import time
 import urllib.request
 from collections import Counter
 from pathlib import Path
@@ -61,6 +62,14 @@ async def await_fault() -> None:
         await asyncio.sleep(0.05)
     seen["at_fault"] = seen["waiting"]
     fault.set()
+
+
+def reconnect() -> None:
+    """A shop that never asked etcd again would rightly get the warning `stalled`. The crowd fills the event loop, so call it in a thread."""
+    for _ in range(300):
+        if reaches_etcd():
+            return
+        time.sleep(0.1)
 
 
 def sell(key: str, quantity: int, user: str, quirk: str) -> None:
@@ -175,9 +184,7 @@ async def main() -> None:
         threading.Thread(target=follow_stock, daemon=True).start()
     if QUIRK == "waits-for-fault":
         await await_fault()
-        # A shop that never asked etcd again would rightly get the warning `stalled`.
-        while not await asyncio.to_thread(reaches_etcd):
-            await asyncio.sleep(0.1)
+        await asyncio.to_thread(reconnect)
     await server.serve_forever()
 
 
