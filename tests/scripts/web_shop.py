@@ -64,11 +64,10 @@ async def await_fault() -> None:
     fault.set()
 
 
-def reconnect() -> None:
-    """A shop that never asked etcd again would rightly get the warning `stalled`. The crowd fills the event loop, so call it in a thread."""
-    for _ in range(300):
-        if reaches_etcd():
-            return
+def keep_polling() -> None:
+    """A shop that stopped asking etcd would get the warning `stalled`. The crowd fills the event loop, so call it in a thread."""
+    for _ in range(3000):
+        reaches_etcd()
         time.sleep(0.1)
 
 
@@ -184,7 +183,7 @@ async def main() -> None:
         threading.Thread(target=follow_stock, daemon=True).start()
     if QUIRK == "waits-for-fault":
         await await_fault()
-        await asyncio.to_thread(reconnect)
+        threading.Thread(target=keep_polling, daemon=True).start()
     await server.serve_forever()
 
 
