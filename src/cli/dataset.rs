@@ -67,7 +67,7 @@ pub(super) enum Command {
     ///
     /// Each deletion adds a tombstone to the database, so the command stops early rather than take the database above 95% of its quota.
     Clean {
-        /// Do not ask before removing keys that look like ticketcd's but have no marker, such as those of an earlier version
+        /// Do not ask before removing unmarked keys that look like ticketcd's. Earlier versions left such keys behind
         #[arg(long)]
         yes: bool,
         #[command(flatten)]

@@ -37,7 +37,7 @@ pub(super) enum Command {
         prefix: String,
         #[command(flatten)]
         quota: NamedQuota,
-        /// Also remove keys that look like ticketcd's but have no marker, such as those of an earlier version
+        /// Also remove unmarked keys that look like ticketcd's. Earlier versions left such keys behind
         #[arg(long)]
         yes: bool,
         /// The run's scenario.toml, which names the cluster

@@ -45,7 +45,7 @@ pub(crate) struct Order {
     pub(crate) prices: BTreeMap<String, Cents>,
     /// The seats of each ticket type in its records. For a cancellation, these are the seats that it gave back.
     pub(crate) seats: BTreeMap<String, Vec<u32>>,
-    /// Whether `tickets`, `cents` and `prices` are those of a web shop's response, and not of records.
+    /// Whether `tickets`, `cents` and `prices` follow from the web shop's response, because the order has no record.
     pub(crate) is_by_answer: bool,
     pub(crate) is_unknown: bool,
     /// The idempotency key that a web shop received.

@@ -1,4 +1,4 @@
-//! Which of a shop's "sold out" responses its sales don't explain. Those tickets are asked for once more after the load.
+//! Tracks the "sold out" responses that the shop's sales don't explain. After the load, ticketcd orders those tickets again.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ struct State {
     /// For each ticket type, the tickets that were not confirmed to anybody, and how many of them unsettled orders asked for.
     unconfirmed: Vec<i64>,
     unsettled: Vec<i64>,
-    /// The lines of the orders that were refused as sold out, each with the latest buyer who was told so.
+    /// Maps the lines of each order that got a "sold out" response to the last buyer who got that response.
     refused: BTreeMap<Vec<(OfferIndex, i64)>, usize>,
 }
 

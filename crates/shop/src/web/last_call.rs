@@ -28,7 +28,7 @@ pub struct LastCall {
     unanswered: Vec<Unanswered>,
 }
 
-/// Tickets about whose stock no order of the last call got a response.
+/// A ticket type for which the last call got neither a sale nor a "sold out".
 #[derive(Debug)]
 struct Unanswered {
     event: usize,

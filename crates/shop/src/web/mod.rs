@@ -112,7 +112,7 @@ impl WebShop {
         Session::new(if self.api.admin_login.is_some() { Visitor::Admin } else { Visitor::User(0) }, 0, PATIENT)
     }
 
-    /// The position of the user as whom a buyer stays logged in.
+    /// The position of the user that this buyer logs in as.
     fn user_of(&self, buyer: usize) -> usize {
         buyer % self.users.len()
     }

@@ -26,7 +26,7 @@ pub fn to_saved(listing: &Listing) -> Vec<u8> {
     serde_json::to_vec(&Saved { ticketcd_catalogue: listing.events.clone(), sha256: listing.sha256.clone() }).unwrap_or_default()
 }
 
-/// The run may be a stranger's, so its events must keep to the same limits as those of a spreadsheet.
+/// Anyone could have edited the run directory, so this applies the same limits as the spreadsheet parser.
 pub(super) fn parse(bytes: &[u8]) -> Result<Listing, ListingError> {
     let Saved { ticketcd_catalogue: events, sha256 } = serde_json::from_slice(bytes).map_err(|_| ListingError::DamagedCopy)?;
     let is_wanted = |event: &ListedEvent| event.popularity != Some(0.0) && event.tickets.iter().any(|ticket| ticket.quantity > 0);

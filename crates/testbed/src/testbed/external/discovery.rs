@@ -5,8 +5,8 @@
 //! advertise, by the same certificates. Where they do not, it uses the address as it is, and the judge knows that several members
 //! respond there.
 //!
-//! An address at which only one member responds may still fail over to another. So the member's own address is preferred, and the ids
-//! that are found here are compared with those of later responses.
+//! An address at which only one member responds may still fail over to another. So the member's own address is preferred, and every
+//! later response is checked against the member ids that discovery found.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
