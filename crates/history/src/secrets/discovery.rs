@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use itertools::Itertools as _;
+use percent_encoding::percent_decode_str;
 
 use super::forms::is_distinctive;
 use super::{HANDED_OVER, Secret};
@@ -186,7 +187,9 @@ fn in_urls(name: &str, text: &str) -> Vec<Secret> {
             secrets.push(secret(&format!("{name}{OF_URL}"), credentials));
         }
         let password = password.unwrap_or(bare);
-        let forms = [password.to_owned(), percent_decoded(password)].into_iter().filter(|form| is_distinctive(form));
+        let forms = [password.to_owned(), percent_decode_str(password).decode_utf8_lossy().into_owned()]
+            .into_iter()
+            .filter(|form| is_distinctive(form));
         secrets.extend(forms.map(|form| secret(&format!("{name}_PASSWORD"), &form)));
     }
     secrets
@@ -201,18 +204,6 @@ fn credentials_of(url: &str) -> Option<&str> {
     let is_cut = !authority.contains(['@', '[']) && authority.split_once(':').is_some_and(|(_, rest)| !is_port(rest));
     let at = if is_cut { url.find('@') } else { authority.rfind('@') }?;
     Some(&url[..=at])
-}
-
-fn percent_decoded(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        match part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) => bytes.extend([byte].iter().chain(&part.as_bytes()[2..])),
-            None => bytes.extend(b"%".iter().chain(part.as_bytes())),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]
