@@ -14,6 +14,7 @@ mod orders;
 mod own_sale;
 mod published_interfaces;
 mod screens;
+mod stored_runs;
 mod stored_sales;
 #[allow(dead_code, unused_imports, reason = "these tests need only a part of it")]
 #[path = "../support/mod.rs"]
