@@ -240,7 +240,7 @@ fn without_any_member_requests_wait_for_their_timeout_and_the_outage_misses_its_
 fn pinned_clients_report_a_member_that_is_down_once_with_its_fault() {
     let run =
         Run::of(&[r#"fault=[{at="1s",inject.kill={target="follower",restart_after="2s"}}]"#, "load.members=pinned", "load.timeout=30s"], 0);
-    let failed = run.result.load.failed_operations.unwrap();
+    let failed = run.result.load.failed_operations;
     let target = &run.result.faults[0].members[0];
     assert!(failed > CLIENTS && run.summary.contains(&format!("{failed} × {target} was down (fault 1: kill)")), "{}", run.summary);
     assert_eq!(run.result.faults[0].availability.as_ref().unwrap().failed_requests, failed);

@@ -84,7 +84,7 @@ type Rules = Vec<(&'static str, bool)>;
 
 fn counts(result: &RunResult) -> Rules {
     let load = &result.load;
-    let (outcomes, orders) = (load.outcomes.unwrap_or_default(), load.order_outcomes.unwrap_or_default());
+    let (outcomes, orders) = (load.outcomes, load.order_outcomes.unwrap_or_default());
     let is_rate = |rate: f64, count: u64| load.seconds == 0.0 || (rate * load.rate_seconds() - count as f64).abs() < 0.01;
     let parts = [
         orders.sold,

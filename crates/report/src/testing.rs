@@ -1,11 +1,71 @@
-//! Findings, actions and randomness for the tests of reporters.
+//! Findings, figures, actions and randomness for the tests of reporters.
+
+use std::collections::BTreeMap;
 
 use proptest::test_runner::{Config, RngSeed};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::metric::{Access, Metric, Resource, Statistic};
+use ticketcd_base::settings::period::{Period, When};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, ProcessAction, ProcessOperation};
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
+
+use crate::deciding::result::RunResult;
+use crate::measuring::availability::AvailabilityResult;
+use crate::measuring::figure::{Figure, Precision, Timeout};
+use crate::measuring::latency::{LatencyLine, grants_per_second};
+
+/// The value of each metric of the whole load, by name.
+pub(super) fn figures(result: &RunResult) -> BTreeMap<&str, f64> {
+    result.figures.of_whole_load().map(|(name, figure)| (name, figure.value)).collect()
+}
+
+/// Gives a result that a test has made up the figures that go with its tables.
+pub(super) fn with_figures(result: RunResult) -> RunResult {
+    let load = &result.load;
+    let values = [
+        (Metric::PurchasesPerSecond, (load.orders() > 0).then_some(load.purchases_per_second)),
+        (Metric::OperationsPerSecond, Some(load.operations_per_second)),
+        (Metric::KeysPerSecond, load.keys_per_second),
+        (Metric::GrantsPerSecond, grants_per_second(&result.latency, &Period::Steady)),
+        (Metric::ShedShare, Some(load.shed as f64 / load.offered.max(1) as f64)),
+        (Metric::FailedShare, load.failed_share),
+    ];
+    let values = values.into_iter().chain(Resource::ALL.map(|resource| (Metric::Members(resource), result.resources.most(resource))));
+    let mut figures: Vec<_> =
+        values.filter_map(|(metric, value)| Some((metric, Period::Steady, Figure::exact(value?, metric.unit())))).collect();
+    figures.extend(result.capacity.iter().map(|capacity| (Metric::Capacity, Period::Steady, capacity.figure())));
+    figures.extend(result.latency.iter().flat_map(figures_of_line));
+    figures.extend(result.availability.iter().flat_map(|availability| costs(&availability.whole, Period::Steady)));
+    for (number, fault) in (1..).zip(&result.faults) {
+        figures.extend(fault.availability.iter().flat_map(|cost| costs(cost, Period::Fault(When::During, number))));
+    }
+    RunResult { figures: figures.into_iter().collect(), ..result }
+}
+
+fn figures_of_line(line: &LatencyLine) -> [(Metric, Period, Figure); 8] {
+    Statistic::ALL.map(|statistic| {
+        let figure = line.figure(statistic);
+        let precision = Precision::Operations {
+            timed: line.count,
+            unmeasured: line.unmeasured,
+            at_most: figure.range()[1],
+            is_lower_bound: figure.is_lower_bound(),
+            timeout: Timeout::Load,
+            without_refusals: None,
+        };
+        (Metric::Latency { operation: line.operation, clock: line.clock, statistic }, line.phase.clone(), Figure { precision, ..figure })
+    })
+}
+
+fn costs(cost: &AvailabilityResult, phase: Period) -> impl Iterator<Item = (Metric, Period, Figure)> {
+    let outages = [(Metric::Outage(Access::Write), cost.write_outage), (Metric::Outage(Access::Read), cost.read_outage)];
+    let outages = outages.into_iter().chain([(Metric::LeaderOutage, cost.leader_outage)]);
+    let outages = outages.filter_map(|(metric, outage)| Some((metric, outage?.figure())));
+    let failed = (Metric::FailedRequests, Figure::exact(cost.failed_requests as f64, Metric::FailedRequests.unit()));
+    outages.chain([failed]).map(move |(metric, figure)| (metric, phase.clone(), figure))
+}
 
 /// Properties try the same cases every time. To try more of them, set `PROPTEST_CASES`.
 pub(super) fn seeded(cases: u32) -> Config {

@@ -30,6 +30,7 @@ use crate::deciding::long_run;
 use crate::deciding::result::{MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION};
 use crate::deciding::terms::Terms;
 use crate::measuring::buyer_names::BuyerNames;
+use crate::measuring::figures::Figures;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::statistics::Statistics;
 
@@ -107,6 +108,7 @@ fn assemble(run: Run<'_>, record: Record, measurements: Measurements, decision: 
         time_scale,
         drivers: measurements.drivers,
         tickets: measurements.tickets,
+        figures: Figures::of(measurements.readings),
         load: measurements.load,
         availability: measurements.availability,
         limited_by: measurements.diagnosis.limited_by,

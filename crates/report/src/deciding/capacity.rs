@@ -16,7 +16,7 @@ use crate::deciding::statement::objectives::interrupted;
 use crate::deciding::terms::Terms;
 use crate::measuring::bottleneck::{self, Demand, LimitKind, LimitResult, Pressure, Slowdown};
 use crate::measuring::drivers::INTERRUPTED_SHARE_MAX;
-use crate::measuring::figure::{Figure, Measured, NotMeasured};
+use crate::measuring::figure::{Figure, NotMeasured};
 use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, main_line, per_second, succeeded_in};
 use crate::measuring::metrics;
 use crate::measuring::operations::{Outcome, OutcomeCounts};
@@ -125,7 +125,7 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
         let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, &measured, false, None);
         if judged.outcome != ObjectiveOutcome::Met {
             let value = judged.value().unwrap_or_else(|| "not measured".to_owned());
-            missed.push(format!("{metric} {}{value}", if judged.is_lower_bound && judged.bucket.is_none() { "at least " } else { "" }));
+            missed.push(format!("{metric} {value}"));
         }
     }
     let main = main_line(lines, &window.name, Clock::Response);
@@ -235,13 +235,9 @@ impl CapacityResult {
         highest_met_step(&self.steps).filter(|step| step.unsold_share > step.sold_share)
     }
 
-    pub(crate) fn figure(&self) -> Measured {
-        Ok(Figure::exact(self.per_second.ok_or(NotMeasured::NoRateHeld)?, Unit::PerSecond).at_least_if(self.is_lower_bound))
-    }
-
     /// The result in words: `812/s; at 870/s purchase.response.p99 was 61 ms`.
     pub(crate) fn sentence(&self) -> String {
-        let capacity = self.figure().map_or_else(|reason| reason.to_string(), |figure| figure.with_unit());
+        let capacity = if self.per_second.is_some() { self.figure().with_unit() } else { "no rate was held".to_owned() };
         let interval = self
             .interval_per_second
             .map(|(low, high)| format!(" ({} to {} in this search; repeat it to see how much searches differ)", whole(low), rate(high)))

@@ -325,7 +325,7 @@ fn nothing_succeeded(load: &LoadResult) -> Option<Statement<'_>> {
 /// Where many operations fail and no fault explains it, the checks and the latencies cover only the rest.
 fn many_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<Statement<'run>> {
     // This spares a healthy run a pass over its operations.
-    if load.failed_operations == Some(0) {
+    if load.failed_operations == 0 {
         return None;
     }
     let undisturbed = statistics.undisturbed();

@@ -41,6 +41,9 @@ pub struct ObjectiveResult {
     pub outcome: ObjectiveOutcome,
     /// The objective, and what was measured or why nothing was, in a sentence.
     pub sentence: String,
+    /// The same without its warning that the latencies understate stalls, if it has one. A summary gives that warning once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sentence_without_caveat: Option<String>,
 }
 
 impl ObjectiveResult {

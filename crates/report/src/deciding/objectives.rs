@@ -1,16 +1,18 @@
 //! Whether a run met the objectives of its scenario.
 
 use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::period::Period;
 use ticketcd_base::settings::types::Objective;
 
 use crate::deciding::account::share_of_load;
 use crate::deciding::own_doing::{unless_distorted, unless_interrupted};
 use crate::deciding::statement::objectives::{Judged, Void};
 use crate::deciding::terms::Amounts;
+use crate::measuring::doubts::Doubt;
 use crate::measuring::emergency_stop::Breach;
-use crate::measuring::figure::{Figure, Measured, NotMeasured};
-use crate::measuring::latency::LatencyLine;
-use crate::measuring::metrics::measure;
+use crate::measuring::figure::{Caveat, Figure, Measured, NotMeasured};
+use crate::measuring::figures::Reading;
+use crate::measuring::metrics::missing;
 use crate::measuring::statistics::Statistics;
 
 pub use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
@@ -18,30 +20,42 @@ pub use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 /// An objective about the whole load is not met by a smaller part of it than this.
 const LOAD_SHARE_MIN: f64 = 0.5;
 
-/// Compares every objective to what was measured.
-pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[LatencyLine]) -> Vec<ObjectiveResult> {
-    judge_for(Amounts::default(), objectives, statistics, latency)
+/// The metric and the phase of each objective.
+pub(crate) fn wanted(objectives: &[Objective]) -> impl Iterator<Item = (Metric, Period)> {
+    objectives.iter().filter_map(|objective| Some((objective.metric.parse().ok()?, objective.phase.clone())))
 }
 
-/// Like [`judge`], but also takes into account how much of the requested load ran.
-pub(crate) fn judge_for(
-    amounts: Amounts,
+/// Measures what the objectives are about, and judges them.
+#[cfg(test)]
+pub(crate) fn judge(
     objectives: &[Objective],
     statistics: &Statistics,
-    latency: &[LatencyLine],
+    latency: &[crate::measuring::latency::LatencyLine],
 ) -> Vec<ObjectiveResult> {
+    let readings = crate::measuring::figures::read(&Vec::from_iter(wanted(objectives)), statistics, latency);
+    judge_for(Amounts::default(), objectives, statistics, &readings)
+}
+
+/// Compares every objective to its figure among the `readings`, and takes into account how much of the requested load ran.
+pub(crate) fn judge_for(amounts: Amounts, objectives: &[Objective], statistics: &Statistics, readings: &[Reading]) -> Vec<ObjectiveResult> {
     let is_mostly_missing = share_of_load(statistics, amounts).is_some_and(|share| share < LOAD_SHARE_MIN);
     let judge = |objective: &Objective, is_mostly_missing: bool| {
-        let metric = objective.metric.parse::<Metric>().map_err(NotMeasured::UnknownMetric);
-        let measured = metric.and_then(|metric| measure(metric, &objective.phase, statistics, latency));
+        let reading = objective.metric.parse::<Metric>().map_err(NotMeasured::UnknownMetric).and_then(|metric| {
+            let reading = readings.iter().find(|reading| reading.metric == metric && reading.scope.phase == objective.phase);
+            reading.ok_or_else(|| missing(&objective.phase))
+        });
+        let reading = match reading {
+            Ok(reading) => reading,
+            Err(reason) => return judge_one(objective, &Err(reason), false, None),
+        };
         let untested = match objective.phase.fault() {
             Some(number) => statistics.timeline.faults.get(number - 1).filter(|fault| !fault.was_tested()).map(|_| Void::FaultUntested),
             None => is_mostly_missing.then_some(Void::LoadMissing),
         };
         let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
-        let judged = unless_distorted(judge_one(objective, &measured, statistics.was_slowed(), untested), objective, statistics);
+        let judged = judge_one(objective, &reading.measured, reading.doubts.contains(&Doubt::Slowed), untested);
         // A stop cuts an outage short just past its bound, so the breach always looks like a narrow miss.
-        unless_interrupted(with_breach(judged, breach), objective, statistics)
+        unless_interrupted(with_breach(unless_distorted(judged, objective, reading), breach), objective, reading)
     };
     // A load that a missed objective has stopped is as long as the user wanted it to be.
     let is_aborted = objectives.iter().any(|objective| objective.abort && judge(objective, false).outcome == ObjectiveOutcome::Missed);
@@ -59,6 +73,7 @@ fn with_breach(result: ObjectiveResult, breach: Option<&Breach>) -> ObjectiveRes
         operations: None,
         outcome: ObjectiveOutcome::Missed,
         sentence: breach.to_string(),
+        sentence_without_caveat: None,
         ..result
     }
 }
@@ -84,6 +99,9 @@ pub(crate) fn judge_one(objective: &Objective, measured: &Measured, was_slowed: 
         };
     let untested = untested.or(figure.filter(|figure| figure.leaves_most_out()).map(|_| Void::MostLeftOut));
     let void = is_distorted.then_some(Void::Slowed).or(untested.filter(|_| outcome == ObjectiveOutcome::Met));
+    let sentence = |measured| Judged { objective, measured, unit, limit, samples_lacking, outcome, void }.to_string();
+    let understates_stalls = |figure: &&Figure| matches!(figure.caveat, Some(Caveat::StuckClients | Caveat::StuckProgram));
+    let without_caveat = figure.filter(understates_stalls).map(|figure| Ok(Figure { caveat: None, ..figure.clone() }));
     ObjectiveResult {
         metric: objective.metric.clone(),
         phase: objective.phase.clone(),
@@ -96,7 +114,8 @@ pub(crate) fn judge_one(objective: &Objective, measured: &Measured, was_slowed: 
         operations: figure.and_then(|figure| figure.samples),
         unit,
         outcome: if void.is_some() { ObjectiveOutcome::Unknown } else { outcome },
-        sentence: Judged { objective, measured, unit, limit, samples_lacking, outcome, void }.to_string(),
+        sentence: sentence(measured),
+        sentence_without_caveat: without_caveat.as_ref().map(sentence),
     }
 }
 
@@ -120,7 +139,8 @@ mod tests {
 
     use super::*;
     use crate::measuring::emergency_stop::EmergencyStop;
-    use crate::measuring::latency;
+    use crate::measuring::metrics::measure;
+    use crate::measuring::{figures, latency};
 
     const SECOND: u64 = 1_000_000_000;
 
@@ -298,10 +318,10 @@ mod tests {
         use ObjectiveOutcome::{Met, Missed, Unknown};
         let objective: Objective = toml::from_str("metric = 'outage.write.max'\nbelow = '1s'").unwrap();
         let outcomes = |error| {
-            let statistics = with_clock_error(error);
+            let readings = figures::read(&Vec::from_iter(wanted(std::slice::from_ref(&objective))), &with_clock_error(error), &[]);
             [700.0, 900.0, 1_100.0, 1_300.0].map(|ms| {
                 let judged = judge_one(&objective, &Ok(Figure::exact(ms, Unit::Milliseconds)), false, None);
-                unless_distorted(judged, &objective, &statistics).outcome
+                unless_distorted(judged, &objective, &readings[0]).outcome
             })
         };
         assert_eq!(outcomes(0), [Met, Met, Missed, Missed]);

@@ -31,6 +31,7 @@ use crate::measuring::coverage::Coverage;
 use crate::measuring::drift::DriftResult;
 use crate::measuring::drivers::DriverResult;
 use crate::measuring::fault_kinds::FaultKindResult;
+use crate::measuring::figures::Figures;
 use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
 use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::majority::WriteWithoutMajority;
@@ -122,6 +123,8 @@ pub struct RunResult {
     /// How much of the stock was sold in the whole run; none without a sale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tickets: Option<TicketsResult>,
+    /// Every metric that was measured, with its range and the reasons for doubt. Objectives, matrices and comparisons read these.
+    pub figures: Figures,
     /// How much load there was.
     pub load: LoadResult,
     /// What its clients could get done: outages and failed requests. None when the counted load sent no request.
@@ -286,7 +289,7 @@ impl RunResult {
             [] => self.faults.iter().filter_map(|fault| fault.failed_operations).sum(),
             kinds => kinds.iter().map(|kind| kind.failed_operations).sum(),
         };
-        self.load.failed_operations.unwrap_or(0).saturating_sub(explained)
+        self.load.failed_operations.saturating_sub(explained)
     }
 
     /// Whether buyers placed orders in the measurement window.
@@ -441,6 +444,8 @@ pub fn with_escaped_text(result: &RunResult) -> RunResult {
         distributions: take_escaped(&mut rest.distributions),
         member_figures: take_escaped(&mut rest.member_figures),
         faults: take_escaped(&mut rest.faults),
+        // No output words any text of these.
+        figures: std::mem::take(&mut rest.figures),
         // This is not serialised, so escaping would lose it.
         reserves: result.reserves,
         ..escape(rest)

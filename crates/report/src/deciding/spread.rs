@@ -1,19 +1,10 @@
 //! How much runs of one plan differ: of each metric the median, and an interval for it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Metric, Unit};
-use ticketcd_base::settings::period::Period;
-
-use crate::deciding::result::RunResult;
-use crate::measuring::availability::Outage;
-use crate::measuring::figure::{Figure, Measured, NotMeasured};
-use crate::measuring::latency::{grants_per_second, line_of};
-use crate::measuring::member_figures::slowest;
-use crate::measuring::metrics::lease_lateness;
-use crate::measuring::recovery::Recovery;
 
 /// How sure an interval is, where there are enough runs.
 const CONFIDENCE: f64 = 0.95;
@@ -38,54 +29,6 @@ pub struct MetricSpread {
     /// Whether the figure of any run is a lower bound, so that the true median and interval may be higher.
     #[serde(default)]
     pub is_lower_bound: bool,
-}
-
-/// Every metric of a run's whole counted load that has a value, by name: milliseconds, rates per second and shares from 0 to 1.
-pub fn figures(result: &RunResult) -> BTreeMap<String, f64> {
-    Metric::all().filter_map(|(metric, name)| Some((name, figure(metric, result).ok()?.value))).collect()
-}
-
-/// The names of those [`figures`] that are only lower bounds.
-pub fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
-    Metric::all().filter_map(|(metric, name)| figure(metric, result).ok()?.is_lower_bound().then_some(name)).collect()
-}
-
-/// A metric of the whole counted load, from a result as it is stored. Matrices and comparisons have no history to measure it from.
-pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
-    let RunResult { load, resources, .. } = result;
-    let exact = |value: f64| Figure::exact(value, metric.unit());
-    let availability = || result.availability.as_ref().map(|availability| &availability.whole).ok_or(NotMeasured::NoRequest);
-    match metric {
-        Metric::Latency { operation, clock, statistic } => {
-            Ok(line_of(&result.latency, operation, &Period::Steady, clock).ok_or(NotMeasured::NoLatency)?.figure(statistic))
-        }
-        Metric::SlowestMember { operation, clock, statistic } => slowest(&result.member_figures, operation, clock, statistic),
-        Metric::PurchasesPerSecond if load.orders() == 0 => Err(NotMeasured::NoOrder),
-        Metric::PurchasesPerSecond if load.accepted() > 0 => Err(NotMeasured::OnlyAccepted),
-        Metric::PurchasesPerSecond | Metric::OperationsPerSecond if load.seconds <= 0.0 => Err(NotMeasured::NoDuration),
-        Metric::PurchasesPerSecond => Ok(exact(load.purchases_per_second)),
-        Metric::OperationsPerSecond => Ok(exact(load.operations_per_second)),
-        Metric::KeysPerSecond => load.keys_per_second.map(exact).ok_or(NotMeasured::NoTransaction),
-        Metric::GrantsPerSecond => grants_per_second(&result.latency, &Period::Steady).map(exact).ok_or(NotMeasured::NoGrant),
-        Metric::Capacity => result.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.figure(),
-        Metric::LeaderOutage => availability()?.leader_outage.map(Outage::figure).ok_or(NotMeasured::NoLeaderReported),
-        Metric::Outage(_) if result.was_slowed() => Err(NotMeasured::Slowed),
-        Metric::Outage(access) => availability()?.outage(access).map(Outage::figure).ok_or(NotMeasured::NoRequestOf(access)),
-        Metric::FailedRequests => Ok(exact(availability()?.failed_requests as f64)),
-        // A member without metrics may have needed more.
-        Metric::Members(resource) => Ok(exact(resources.most(resource).ok_or(NotMeasured::NoMemberMetrics)?)
-            .at_least_if(resources.members.len() < result.members.len())),
-        Metric::Recovery => {
-            let recoveries = result.faults.iter().filter_map(|fault| fault.recovery);
-            let of_kinds = result.fault_kinds.iter().filter_map(|kind| kind.recovery);
-            Recovery::longest(recoveries.chain(of_kinds)).map(Recovery::figure).ok_or(NotMeasured::NoRecovery)
-        }
-        Metric::LeaseLateness => lease_lateness(result.lease_expiry),
-        Metric::LeaderChanges => Ok(exact(result.leader_changes.ok_or(NotMeasured::NoLeaderReported)? as f64)),
-        Metric::AttemptsPerSuccess | Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {
-            load.quotient(metric)
-        }
-    }
 }
 
 /// The spread of every metric that any of these runs has, in the order in which metrics are listed.

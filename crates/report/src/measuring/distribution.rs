@@ -69,6 +69,15 @@ impl Distribution {
         record(&mut self.histogram, microseconds, 1);
     }
 
+    /// Adds operations that were all cut short or shed.
+    pub(crate) fn add_lower_bounds(&mut self, other: &Self) {
+        self.unmeasured.shed += other.unmeasured.shed;
+        for recorded in other.histogram.iter_recorded() {
+            self.measured.get_or_insert_with(|| self.histogram.clone());
+            record(&mut self.histogram, recorded.value_iterated_to(), recorded.count_at_value());
+        }
+    }
+
     /// How many latencies it has, lower bounds included.
     pub fn count(&self) -> u64 {
         self.histogram.len()

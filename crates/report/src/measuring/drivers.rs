@@ -96,12 +96,9 @@ impl Drivers {
         by_process.sorted_by(|one, other| other.seconds.total_cmp(&one.seconds).then_with(|| one.process.cmp(&other.process))).collect()
     }
 
-    /// How often a run without drivers was frozen in a window. `None` if the run has drivers.
-    pub(crate) fn freezes_of_only_process(&self, window: &Window) -> Option<usize> {
-        if !self.samples.is_empty() || !self.lost.is_empty() || self.pauses.iter().any(|pause| pause.driver.is_some()) {
-            return None;
-        }
-        Some(self.pauses.iter().filter(|pause| pause.from < window.until && pause.until > window.from).count())
+    /// Whether the run had no drivers.
+    pub(crate) fn is_one_process(&self) -> bool {
+        self.samples.is_empty() && self.lost.is_empty() && self.pauses.iter().all(|pause| pause.driver.is_none())
     }
 
     /// By how much the time between two events of different processes may be too long. Each is moved by up to twice the clock error.

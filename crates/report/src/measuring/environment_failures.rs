@@ -251,7 +251,7 @@ mod tests {
         load.statistics.observe(&Event::WatchBatch(WatchBatch { subscription: 1, at: load.now, revision: 7, body }));
         load.close(Purpose::Watcher, false);
         assert!(load.reasons()[0].contains("1 of 1 board operations"), "{:?}", load.reasons());
-        assert_eq!(load.statistics.load().outcomes.map(|outcomes| outcomes.errors), Some(1), "a rejection is no timeout");
+        assert_eq!(load.statistics.load().outcomes.errors, 1, "a rejection is no timeout");
     }
 
     #[test]

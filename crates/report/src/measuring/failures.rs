@@ -315,9 +315,8 @@ pub struct RequestError {
     pub message: String,
     /// How many requests ended with it. An operation may need several requests, and may send one again.
     pub requests: u64,
-    /// How many operations failed with it: each failed operation has at most one error. None in results of earlier versions.
-    #[serde(default)]
-    pub operations: Option<u64>,
+    /// How many operations failed with it: each failed operation has at most one error.
+    pub operations: u64,
 }
 
 impl RequestError {
@@ -348,7 +347,7 @@ impl RequestErrors {
         if self.0.len() >= ERRORS_MAX && !self.0.contains_key(&key) {
             return None;
         }
-        let unseen = || RequestError { code: code.to_owned(), message: message.to_owned(), requests: 0, operations: Some(0) };
+        let unseen = || RequestError { code: code.to_owned(), message: message.to_owned(), requests: 0, operations: 0 };
         Some(self.0.entry(key).or_insert_with(unseen))
     }
 
@@ -370,11 +369,11 @@ impl RequestErrors {
     pub(crate) fn count_operation(&mut self, reason: &str) {
         let quoted = self.0.values_mut().filter(|error| reason.contains(error.in_words()));
         if let Some(error) = quoted.max_by_key(|error| (error.requests > 0, error.in_words().len())) {
-            *error.operations.get_or_insert_default() += 1;
+            error.operations += 1;
         } else if !reason.is_empty()
             && let Some(error) = self.entry("", reason)
         {
-            error.operations = Some(1);
+            error.operations = 1;
         }
     }
 
@@ -454,9 +453,9 @@ mod tests {
         for is_shop in [false, true] {
             let statistics = statistics(&outcomes, is_shop);
             let load = statistics.load();
-            assert_eq!((load.achieved, load.failed_operations, load.unknown_operations), (8, Some(6), Some(5)));
+            assert_eq!((load.achieved, load.failed_operations, load.unknown_operations), (8, 6, 5));
             assert_eq!((load.succeeded(), load.operations_per_second, load.failed_share), (2, 2.0, Some(0.75)));
-            let full = RequestError { code: "ResourceExhausted".to_owned(), message: FULL.to_owned(), requests: 4, operations: Some(4) };
+            let full = RequestError { code: "ResourceExhausted".to_owned(), message: FULL.to_owned(), requests: 4, operations: 4 };
             assert_eq!(load.errors[0], full);
             let (lines, _) = latency::measure(&statistics.samples, &statistics.timeline.windows(), latency::Order::OfMetrics);
             let line = lines.first().unwrap();
@@ -532,15 +531,5 @@ mod tests {
             responded: false,
         }));
         assert_eq!(crate::rendering::load_lines::failed(&statistics.load(), &[])[1], "1 × the connection to m2 failed: h2 protocol error");
-    }
-
-    #[test]
-    fn results_of_earlier_versions_have_no_share() {
-        let mut result = serde_json::to_value(LoadResult { achieved: 5, failed: 2, ..LoadResult::default() }).unwrap();
-        for field in ["failed_operations", "failed_share", "unknown_operations", "errors"] {
-            result.as_object_mut().unwrap().remove(field).unwrap();
-        }
-        let result: LoadResult = serde_json::from_value(result).unwrap();
-        assert_eq!((result.failed_share, result.succeeded()), (None, 3));
     }
 }

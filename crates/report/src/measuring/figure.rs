@@ -12,50 +12,114 @@ use crate::numbers::{count, counted, tenths, with_unit};
 pub(crate) type Measured = Result<Figure, NotMeasured>;
 
 /// The value of a metric, and what it was computed from.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Figure {
+    /// What was measured. If the figure is not exact, this is the least that it can be, or the upper bound of its bucket.
     pub value: f64,
+    /// What that is counted in.
     pub unit: Unit,
-    /// None where a result file does not keep their number.
+    /// How many operations, requests or disk writes it was computed from.
     pub(crate) samples: Option<u64>,
+    /// How far the true value can be from the measured one, and why.
     pub(crate) precision: Precision,
     /// Whether the samples are too few for such a statistic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_uncertain: bool,
     /// The member that the value is from, if it is the highest of several.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) member: Option<String>,
     /// What the figure does not show, although a reader might expect it to.
-    pub(crate) caveat: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) caveat: Option<Caveat>,
+}
+
+/// What a figure does not show, although a reader might expect it to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Caveat {
+    /// A client of a closed-loop load sends nothing while it is stuck, so a latency understates stalls.
+    StuckClients,
+    /// A program may have sent nothing during a stall.
+    StuckProgram,
+    /// Another fault was active at the same time.
+    OverlappingFault,
+    /// The clients all waited at members that were cut off, and the majority may have been available.
+    StrandedClients,
+    /// A share leaves out the operations that were shed.
+    ShedLeftOut,
+    /// A mean covers only the time until the sell-out, because it was higher then.
+    UntilSellOut,
+}
+
+impl Caveat {
+    pub(crate) fn in_words(self) -> &'static str {
+        match self {
+            Self::StuckClients => "the latencies understate stalls, because a stuck client sends nothing; use --rate",
+            Self::StuckProgram => "only the requests that the program sent are timed, so a stall that kept it from sending is not measured",
+            Self::OverlappingFault => "this includes the effects of an overlapping fault, which the fault table lists apart",
+            Self::StrandedClients => "all clients were waiting at members that were cut off from the majority",
+            Self::ShedLeftOut => "shed operations are not counted",
+            Self::UntilSellOut => "until the sell-out",
+        }
+    }
+}
+
+/// JSON has no infinity, so an upper limit that is infinite is stored as null.
+mod unbounded {
+    use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(limit: &f64, serializer: S) -> Result<S::Ok, S::Error> {
+        limit.is_finite().then_some(limit).serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+        Ok(Option::deserialize(deserializer)?.unwrap_or(f64::INFINITY))
+    }
 }
 
 /// How far the true value can be from the measured one, and why.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Precision {
+    /// It is exact.
     Exact,
     /// It lies in a bucket of one of etcd's histograms.
     Bucket(BucketBounds),
     /// It may be any amount higher.
     AtLeast(Unfinished),
     /// It may be higher, up to a limit that may be infinite.
-    UpTo(f64, Unfinished),
+    UpTo {
+        #[serde(with = "unbounded")]
+        #[schemars(with = "Option<f64>")]
+        at_most: f64,
+        unfinished: Unfinished,
+    },
     /// A latency, which depends on what the operations without one would have taken.
     Operations {
         /// How many operations have a latency, or a lower bound of it.
         timed: u64,
+        #[serde(default, skip_serializing_if = "Unmeasured::is_nothing")]
         unmeasured: Unmeasured,
         /// The value if they had never ended, and if slow errors counted too. It may be infinite.
+        #[serde(with = "unbounded")]
+        #[schemars(with = "Option<f64>")]
         at_most: f64,
         /// Shed operations make a service time uncertain without giving it a lower bound, because they were never sent.
         is_lower_bound: bool,
         timeout: Timeout,
         /// If the value includes the sold-out responses, because they raise it: what it is without them.
+        #[serde(skip_serializing_if = "Option::is_none")]
         without_refusals: Option<f64>,
     },
 }
 
 /// What had not been seen to its end when measuring stopped.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Unfinished {
+    /// An outage.
     Outage,
+    /// A lease that was overdue.
     Lease,
     /// The lease of a keep-alive that failed.
     KeepAlive,
@@ -63,17 +127,21 @@ pub(crate) enum Unfinished {
     Watchers,
     /// Writes whose events could not be timed on ticketcd's own watches.
     Collectors,
+    /// The recovery from a fault.
     Recovery,
+    /// The search for the capacity, which found no limit of the cluster.
+    Search,
     /// A size that was larger in the first sample after its window.
     Growth,
     /// Members that were running, but could not be measured.
     Members(Vec<String>),
-    /// A result file keeps the mark of a lower bound, but not its cause.
+    /// A table keeps the mark of a lower bound, but not its cause.
     NotStored,
 }
 
 /// Whose timeout cuts an operation short.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Timeout {
     Load,
     Program,
@@ -104,6 +172,10 @@ pub struct Unmeasured {
 }
 
 impl Unmeasured {
+    fn is_nothing(&self) -> bool {
+        *self == Self::default()
+    }
+
     /// `8 operations timed out and 600 were shed`; none if no latency is a lower bound.
     pub fn lower_bounds(&self) -> Option<String> {
         let causes = [
@@ -147,7 +219,7 @@ impl Figure {
     pub(crate) const LOWER_BOUND_LEGEND: &str =
         "≥ at least: operations that timed out or were shed count with the time that they had waited";
 
-    pub(crate) fn exact(value: f64, unit: Unit) -> Self {
+    pub fn exact(value: f64, unit: Unit) -> Self {
         Self { value, unit, samples: None, precision: Precision::Exact, is_uncertain: false, member: None, caveat: None }
     }
 
@@ -173,7 +245,7 @@ impl Figure {
 
     /// The same figure as a lower bound, if an exact one may in truth be as high as `at_most`.
     pub(crate) fn up_to(self, at_most: f64, unfinished: Unfinished) -> Self {
-        if at_most > self.range()[1] { Self { precision: Precision::UpTo(at_most, unfinished), ..self } } else { self }
+        if at_most > self.range()[1] { Self { precision: Precision::UpTo { at_most, unfinished }, ..self } } else { self }
     }
 
     /// The least and the most that the true value can be.
@@ -183,7 +255,7 @@ impl Figure {
             // No disk write takes exactly as long as a bucket's bound, so a limit at either bound is decided.
             Precision::Bucket(bucket) => [bucket.above_ms.next_up(), bucket.ceiling_ms().next_down()],
             Precision::AtLeast(_) => [self.value, f64::INFINITY],
-            Precision::Operations { at_most, .. } | Precision::UpTo(at_most, _) => [self.value, at_most],
+            Precision::Operations { at_most, .. } | Precision::UpTo { at_most, .. } => [self.value, at_most],
         }
     }
 
@@ -192,7 +264,7 @@ impl Figure {
             Precision::Exact => false,
             Precision::Bucket(bucket) => bucket.at_most_ms.is_none(),
             Precision::AtLeast(_) => true,
-            Precision::UpTo(at_most, _) => at_most > self.value,
+            Precision::UpTo { at_most, .. } => at_most > self.value,
             Precision::Operations { is_lower_bound, .. } => is_lower_bound,
         }
     }
@@ -200,6 +272,11 @@ impl Figure {
     /// Whether it is a latency that says nothing about most of its operations, because they failed.
     pub(crate) fn leaves_most_out(&self) -> bool {
         matches!(self.precision, Precision::Operations { timed, unmeasured, .. } if unmeasured.rejected.saturating_sub(unmeasured.declined) > timed)
+    }
+
+    /// If it is a latency that slow sold-out responses have raised, what it is without them.
+    pub(crate) fn without_refusals(&self) -> Option<f64> {
+        if let Precision::Operations { without_refusals, .. } = self.precision { without_refusals } else { None }
     }
 
     pub(crate) fn bucket(&self) -> Option<BucketBounds> {
@@ -248,7 +325,7 @@ impl Figure {
 }
 
 /// Why a metric has no value.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum NotMeasured {
     UnknownMetric(UnknownMetric),
     NoLoad,
@@ -273,7 +350,4 @@ pub(crate) enum NotMeasured {
     NothingDue,
     NoOrder,
     NothingEnded,
-    NoRateHeld,
-    Slowed,
-    NotStored,
 }

@@ -6,7 +6,6 @@ use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Pinning;
 use ticketcd_history::annotation::RejectionCause;
 
@@ -16,7 +15,7 @@ use crate::measuring::connections::ConnectionsResult;
 use crate::measuring::drivers::{INTERRUPTED_SHARE_MAX, Interruption};
 use crate::measuring::failure_causes::FailureGroup;
 use crate::measuring::failures::RequestError;
-use crate::measuring::figure::{Figure, Measured, NotMeasured};
+use crate::measuring::figure::Caveat;
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::operations::{Outcome, OutcomeCounts, Sample};
 use crate::measuring::orders::OrderCounts;
@@ -43,13 +42,11 @@ pub enum LoadModel {
 
 impl LoadModel {
     /// Why latency under faults looks better than it is, if it does.
-    pub fn stall_caveat(self) -> Option<&'static str> {
+    pub(crate) fn stall_caveat(self) -> Option<Caveat> {
         match self {
             Self::OpenLoop => None,
-            Self::ClosedLoop => Some("the latencies understate stalls, because a stuck client sends nothing; use --rate"),
-            Self::Program => {
-                Some("only the requests that the program sent are timed, so a stall that kept it from sending is not measured")
-            }
+            Self::ClosedLoop => Some(Caveat::StuckClients),
+            Self::Program => Some(Caveat::StuckProgram),
         }
     }
 }
@@ -65,9 +62,8 @@ pub struct LoadResult {
     pub model: Option<LoadModel>,
     /// Operations that were due.
     pub offered: u64,
-    /// What became of them. These counts add up to `offered`. None in results of earlier versions.
-    #[serde(default)]
-    pub outcomes: Option<OutcomeCounts>,
+    /// What became of them. These counts add up to `offered`.
+    pub outcomes: OutcomeCounts,
     /// Operations that succeeded too long after the load had ended to count in any rate.
     #[serde(default)]
     pub succeeded_late: u64,
@@ -89,7 +85,7 @@ pub struct LoadResult {
     pub rejected_by: Vec<RejectedOrders>,
     /// Orders whose outcome the buyer never learnt.
     pub unknown: u64,
-    /// What became of the orders, in the words of the summary. None in results of earlier builds, and without orders.
+    /// What became of the orders, in the words of the summary. None without orders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order_outcomes: Option<OrderCounts>,
     /// The part of the load that the rates, shares and latencies describe. None if that is all of it, because the sale did not end early
@@ -102,13 +98,13 @@ pub struct LoadResult {
     /// Operations of all kinds that failed: the cluster refused them, did not respond in time or could not be reached, or the shop's
     /// code lost them. An order that finds too few tickets or loses them to another buyer has not failed.
     #[serde(default)]
-    pub failed_operations: Option<u64>,
+    pub failed_operations: u64,
     /// The same as a share of `achieved`, from 0 to 1; none when no operation ended. If there is a `sale`, it is the share in its `outcomes`.
     #[serde(default)]
     pub failed_share: Option<f64>,
     /// Of the failed operations, those that may have been carried out nevertheless.
     #[serde(default)]
-    pub unknown_operations: Option<u64>,
+    pub unknown_operations: u64,
     /// The errors with which most operations of the counted load failed, the most frequent first.
     #[serde(default)]
     pub errors: Vec<RequestError>,
@@ -205,20 +201,9 @@ impl LoadResult {
         self.order_outcomes.map_or(0, |orders| orders.accepted)
     }
 
-    /// What became of the orders. For a result of an earlier build, this is derived from its other counts.
+    /// What became of the orders.
     pub(crate) fn order_counts(&self) -> OrderCounts {
-        self.order_outcomes.unwrap_or_else(|| {
-            let unserved = self.rejected + self.unknown;
-            let failed = self.failed_operations.map_or(unserved, |all| all.saturating_sub(self.failed).min(unserved));
-            OrderCounts {
-                sold: self.sold,
-                sold_out: self.sold_out,
-                gave_up: self.conflict,
-                failed,
-                declined: unserved - failed,
-                ..OrderCounts::default()
-            }
-        })
+        self.order_outcomes.unwrap_or_default()
     }
 
     /// The count behind `purchases_per_second`.
@@ -238,7 +223,7 @@ impl LoadResult {
 
     /// The counts behind `failed_share`: the operations that failed, and all that ended.
     pub fn failed_of_ended(&self) -> (u64, u64) {
-        self.sale.map_or((self.all_failed(), self.achieved), |sale| (sale.counts.outcomes.failed(), sale.counts.outcomes.ended()))
+        self.sale.map_or((self.failed_operations, self.achieved), |sale| (sale.counts.outcomes.failed(), sale.counts.outcomes.ended()))
     }
 
     /// What the rates and shares of a sale don't count, if anything.
@@ -266,11 +251,9 @@ impl LoadResult {
     /// The error with which most operations failed. Errors that differ only in what precedes their cause, such as the address of a
     /// member, count as one, and only that cause is quoted.
     pub(crate) fn main_error(&self) -> Option<&str> {
-        let errors = || self.errors.iter().filter(|error| error.operations != Some(0));
+        let errors = || self.errors.iter().filter(|error| error.operations > 0);
         let alike = |one: &RequestError| errors().filter(|other| other.root_cause() == one.root_cause()).collect_vec();
-        match errors()
-            .map(alike)
-            .min_by_key(|alike| Reverse(alike.iter().filter_map(|error| error.operations).fold(0, u64::saturating_add)))?[..]
+        match errors().map(alike).min_by_key(|alike| Reverse(alike.iter().map(|error| error.operations).fold(0, u64::saturating_add)))?[..]
         {
             [only] => Some(only.in_words()),
             [first, ..] => Some(first.root_cause()),
@@ -280,45 +263,12 @@ impl LoadResult {
 
     /// The caveat to print wherever this load's latency under faults is shown.
     pub fn stall_caveat(&self) -> Option<&'static str> {
-        self.model?.stall_caveat()
+        self.model?.stall_caveat().map(Caveat::in_words)
     }
 
-    /// How many operations succeeded, of all kinds. Results of earlier versions have no number of failed orders.
+    /// How many operations succeeded, of all kinds.
     pub fn succeeded(&self) -> u64 {
-        self.achieved.saturating_sub(self.all_failed()).saturating_sub(self.abandoned())
-    }
-
-    /// How many operations failed, of all kinds.
-    pub(crate) fn all_failed(&self) -> u64 {
-        self.failed_operations.unwrap_or(self.failed)
-    }
-
-    pub(crate) fn abandoned(&self) -> u64 {
-        self.outcomes.map_or(0, |outcomes| outcomes.abandoned)
-    }
-
-    /// The quotient that a share or the attempts per success are. Other metrics are not stored here.
-    pub(crate) fn quotient(&self, metric: Metric) -> Measured {
-        let (part, all, if_none) = match (metric, self.sale) {
-            (Metric::AttemptsPerSuccess, _) => {
-                let figure =
-                    |attempts: AttemptsResult| Some(Figure::exact(attempts.per_success()?, metric.unit()).based_on(attempts.all()));
-                return self.attempts.and_then(figure).ok_or(NotMeasured::NoSwap);
-            }
-            (Metric::ShedShare, Some(sale)) => (Some(sale.counts.outcomes.shed), sale.counts.outcomes.due(), NotMeasured::SoldOut),
-            (Metric::FailedShare, Some(sale)) => (Some(sale.counts.outcomes.failed()), sale.counts.outcomes.ended(), NotMeasured::SoldOut),
-            (Metric::UnknownShare, Some(sale)) => (Some(sale.unknown), sale.unrefused_orders(), NotMeasured::SoldOut),
-            (Metric::ConflictShare, Some(sale)) => (Some(sale.orders.gave_up), sale.unrefused_orders(), NotMeasured::SoldOut),
-            (Metric::ShedShare, None) => (Some(self.shed), self.offered, NotMeasured::NothingDue),
-            (Metric::FailedShare, None) => (self.failed_operations, self.achieved, NotMeasured::NothingEnded),
-            (Metric::UnknownShare, None) if self.orders() == 0 => (self.unknown_operations, self.achieved, NotMeasured::NothingEnded),
-            (Metric::UnknownShare, None) => (Some(self.unknown), self.orders(), NotMeasured::NoOrder),
-            (Metric::ConflictShare, None) => (Some(self.order_counts().gave_up), self.orders(), NotMeasured::NoOrder),
-            _ => return Err(NotMeasured::NotStored),
-        };
-        let part = part.ok_or(NotMeasured::NotStored)?;
-        let caveat = (metric == Metric::FailedShare && self.shed > 0).then_some("shed operations are not counted");
-        if all == 0 { Err(if_none) } else { Ok(Figure { caveat, ..Figure::exact(part as f64 / all as f64, metric.unit()).based_on(all) }) }
+        self.achieved.saturating_sub(self.failed_operations).saturating_sub(self.outcomes.abandoned)
     }
 }
 

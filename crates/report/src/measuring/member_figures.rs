@@ -6,15 +6,13 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::DiskWrite;
-use ticketcd_base::settings::period::Period;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::metrics::{MemberMetrics, MetricsSample};
 
 use crate::measuring::disk_latency::{BucketBounds, DiskHistogram};
 use crate::measuring::distribution::Distribution;
-use crate::measuring::figure::{Measured, NotMeasured};
 use crate::measuring::intervals::{Interval, Intervals};
-use crate::measuring::latency::{Clock, Histograms, LatencyLine, Statistic, Timed, line_of};
+use crate::measuring::latency::{Clock, Histograms, LatencyLine, Statistic};
 use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::member_outages::{MemberOutage, without_quorum};
 use crate::measuring::operations::{OutcomeCounts, Sample};
@@ -192,12 +190,4 @@ pub(crate) fn by_member(samples: impl Iterator<Item = Sample>, clock: Clock) -> 
         distributions.entry(member).or_insert_with(|| Distribution::new(clock)).add(&sample);
     }
     distributions
-}
-
-/// A statistic at the member where it is highest. It is a lower bound if that is true of any member's figure.
-pub(crate) fn slowest(members: &[MemberFigures], operation: Timed, clock: Clock, statistic: Statistic) -> Measured {
-    let figures =
-        || members.iter().filter_map(|member| Some(line_of(&member.latency, operation, &Period::Steady, clock)?.figure(statistic)));
-    let highest = figures().max_by(|one, other| one.value.total_cmp(&other.value)).ok_or(NotMeasured::NoMemberLatency)?;
-    Ok(highest.at_least_if(figures().any(|figure| figure.is_lower_bound())))
 }

@@ -9,9 +9,11 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::settings::period::Period;
 
 use crate::measuring::bottleneck::LimitResult;
+use crate::measuring::figure::{Figure, Unfinished};
 use crate::measuring::latency::Statistic;
 
 /// The first rate, as a share of what buyers reach who do not think.
@@ -61,6 +63,13 @@ pub struct CapacityResult {
     pub limited_by: LimitResult,
     /// Every step, in its order.
     pub steps: Vec<CapacityStep>,
+}
+
+impl CapacityResult {
+    /// A search that held no rate has the capacity 0, so that it counts as the worst of its kind instead of dropping out.
+    pub(crate) fn figure(&self) -> Figure {
+        Figure::exact(self.per_second.unwrap_or(0.0), Unit::PerSecond).at_least_for(self.is_lower_bound.then_some(Unfinished::Search))
+    }
 }
 
 /// A rate that was tried.

@@ -7,7 +7,7 @@ use ticketcd_history::Nanos;
 
 use crate::measuring::distribution::Distribution;
 use crate::measuring::intervals::Intervals;
-use crate::measuring::latency::{Clock, Statistic};
+use crate::measuring::latency::{Clock, Statistic, per_second};
 use crate::measuring::operations::{Outcome, OutcomeCounts, Sample};
 use crate::measuring::ramp_up::{counted_at, rated_at};
 use crate::measuring::sale::SaleCounts;
@@ -22,18 +22,18 @@ pub struct SecondResult {
     pub second: u64,
     /// Its length. Only the last one differs from the others, by up to a half.
     #[serde(default)]
-    pub length_seconds: Option<f64>,
+    pub length_seconds: f64,
     /// Operations that were due.
     pub offered: u64,
     /// What became of the operations that were due, whenever they ended.
     #[serde(default)]
-    pub outcomes: Option<OutcomeCounts>,
+    pub outcomes: OutcomeCounts,
     /// Operations of all kinds that succeeded in this second. The first seconds of an open-loop load also have the operations that ended
     /// after the load and still count in its rate.
     pub achieved: u64,
     /// Operations that ended and had failed: refused, without response in time, or with no member to send them to.
     #[serde(default)]
-    pub failed: Option<u64>,
+    pub failed: u64,
     /// Of the failed operations, those that timed out.
     #[serde(default)]
     pub timed_out: u64,
@@ -80,7 +80,7 @@ pub struct SecondResult {
 impl SecondResult {
     /// One of its counts as a rate. The last second of a load is rarely exactly one second long.
     pub fn per_second(&self, count: u64) -> f64 {
-        count as f64 / self.length_seconds.filter(|length| *length > 0.0).unwrap_or(1.0)
+        per_second(count, self.length_seconds)
     }
 
     fn add_due(&mut self, due: impl Iterator<Item = Sample>, load: &Window) {
@@ -96,7 +96,9 @@ impl SecondResult {
                 sale.add_due(&sample);
             }
         }
-        (self.offered, self.shed, self.outcomes) = (outcomes.due(), outcomes.shed, Some(outcomes));
+        self.offered = outcomes.due();
+        self.shed = outcomes.shed;
+        self.outcomes = outcomes;
         ([self.response_p50_ms, self.response_p99_ms], self.response_at_least) = response.median_and_tail();
         ([self.service_p50_ms, self.service_p99_ms], self.service_at_least) = service.median_and_tail();
     }
@@ -107,7 +109,7 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
     let Some(load) = statistics.timeline.load() else { return Vec::new() };
     let intervals = Intervals::of(&load);
     let sale = statistics.load().sale.map(|_| SaleCounts::default());
-    let empty = intervals.all().map(|interval| SecondResult { second: interval.second, failed: Some(0), sale, ..SecondResult::default() });
+    let empty = intervals.all().map(|interval| SecondResult { second: interval.second, sale, ..SecondResult::default() });
     let mut seconds = empty.collect_vec();
     let place = |at: Nanos| intervals.index(at);
     // Samples from after the load show how it drains, and the last one is taken when everything has come to rest.
@@ -128,12 +130,12 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
         }
         if let Some(second) = seconds.get_mut(place(sample.done())).filter(|_| load.contains(sample.done())) {
             second.timed_out += u64::from(sample.outcome == Outcome::TimedOut);
-            *second.failed.get_or_insert_default() += u64::from(sample.outcome.is_failure());
+            second.failed += u64::from(sample.outcome.is_failure());
         }
     }
     for (second, interval) in seconds.iter_mut().zip(intervals.all()) {
         second.add_due(statistics.samples.due(interval.moments).filter(Sample::is_load), &load);
-        second.length_seconds = Some(interval.length as f64 / 1e9);
+        second.length_seconds = interval.length as f64 / 1e9;
         let end = interval.end;
         if let Some(sale) = &mut second.sale {
             sale.seconds = load.until_sold_out().until.min(end).saturating_sub(end - interval.length) as f64 / 1e9;

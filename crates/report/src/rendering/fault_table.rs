@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn the_failed_operations_add_up_to_the_total_however_many_faults_there_are() {
         let fault = FaultResult { start_seconds: Some(1.0), failed_operations: Some(10), ..FaultResult::default() };
-        let load = LoadResult { failed_operations: Some(87), ..LoadResult::default() };
+        let load = LoadResult { failed_operations: 87, ..LoadResult::default() };
         let text =
             fault_table(&RunResult { faults: vec![fault; 8], load, ..RunResult::default() }, FaultColumns::default()).on(Screen::none(), 0);
         let column: Vec<u64> = text.lines().skip(1).map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect();

@@ -57,10 +57,10 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
     if has_load(load) {
         let afterwards = sale::afterwards(result);
         let has_table_of_sale = result.has_faults() && is_timed_by_sales(result) && faults_in_a_line(result).is_none();
-        let other_failures = load.all_failed().saturating_sub(load.order_counts().all_failed());
+        let other_failures = load.failed_operations.saturating_sub(load.order_counts().all_failed());
         // Only the line `Failed` gives the cause of the failures that no fault explains.
         let needs_cause = result.unexplained_failures() as f64 >= UNEXPLAINED_SHARE * load.failed_of_ended().1 as f64;
-        let is_shown_elsewhere = is_short && !needs_cause && (has_table_of_sale || load.failed_operations.is_some() && other_failures == 0);
+        let is_shown_elsewhere = is_short && !needs_cause && (has_table_of_sale || other_failures == 0);
         // A load that ends at the sell-out has only a moment more, so its last orders belong on the same line.
         let last_orders = sale::last_orders(result).filter(|_| afterwards.is_some());
         let are_last_all_refused = last_orders.is_some_and(|orders| orders.sold_out == orders.total());
@@ -166,7 +166,7 @@ fn outage(result: &RunResult) -> Option<String> {
     let availability = result.availability.as_ref()?;
     let slowed = if result.was_slowed() { "; etcd's outages may have been shorter, because ticketcd slowed the load down" } else { "" };
     let operations = match (availability.whole.failed_requests, result.load.failed_operations) {
-        (requests @ 1.., Some(failed)) if requests != failed => {
+        (requests @ 1.., failed) if requests != failed => {
             format!(" (an operation can send several requests, and {} failed)", counted(failed, "operation"))
         }
         _ => String::new(),
@@ -305,12 +305,12 @@ fn as_sum(total: u64, parts: &[String]) -> String {
 fn outcomes(load: &LoadResult, is_split: bool) -> Vec<Line> {
     let busy = format!("never sent, because every {} was busy", actor(load));
     if load.orders() == 0 {
-        let unfinished = load.outcomes.as_ref().map_or(0, |outcomes| outcomes.unfinished);
+        let unfinished = load.outcomes.unfinished;
         let shed = format!("shed ({busy})");
         let parts = nonzero_counts(&[
             (load.succeeded(), "succeeded"),
-            (load.abandoned(), "abandoned on purpose"),
-            (load.all_failed(), "failed"),
+            (load.outcomes.abandoned, "abandoned on purpose"),
+            (load.failed_operations, "failed"),
             (unfinished, "unfinished"),
             (load.shed, &shed),
         ]);
@@ -334,7 +334,7 @@ fn actor(load: &LoadResult) -> &'static str {
 fn failed_share(load: &LoadResult) -> Option<String> {
     let total = failures_of_all(load)?;
     let orders = load.sale.map_or(load.order_counts(), |sale| sale.orders);
-    let has_others = load.failed_operations.is_some() && load.orders() > 0 && load.achieved > load.orders();
+    let has_others = load.orders() > 0 && load.achieved > load.orders();
     let (all, _) = load.failed_of_ended();
     Some(match all.saturating_sub(orders.all_failed()) {
         _ if !has_others => total,
@@ -385,7 +385,7 @@ fn delays(result: &RunResult, is_short: bool) -> Option<String> {
     let held =
         longest_hold(result).map(|(fault, held)| format!("ticketcd held purchases up to {} for fault {fault}", milliseconds(held * 1e3)));
     // If operations failed, the summary already shows the trouble, so a short one doesn't spend a line on the retries alone.
-    let has_room = !is_short || held.is_some() || result.load.all_failed() == 0;
+    let has_room = !is_short || held.is_some() || result.load.failed_operations == 0;
     let resent = resent(result).filter(|_| has_room).map(|resent| format!("buyers resent {resent}"));
     held.into_iter().chain(resent).reduce(|held, resent| format!("{held}; {resent}"))
 }
@@ -475,7 +475,7 @@ fn clients(mode: Pinning) -> &'static str {
 
 /// The operations that failed, and their causes, which add up to them.
 pub(crate) fn failed(load: &LoadResult, faults: &[FaultResult]) -> Vec<String> {
-    let failed = load.failed_operations.unwrap_or(load.failed);
+    let failed = load.failed_operations;
     if failed == 0 {
         return Vec::new();
     }
@@ -519,6 +519,7 @@ mod tests {
     use super::*;
     use crate::deciding::result::TicketsResult;
     use crate::measuring::in_flight::InFlight;
+    use crate::measuring::orders::OrderCounts;
     use crate::testing::finding;
 
     #[test]
@@ -534,13 +535,13 @@ mod tests {
 
     #[test]
     fn orders_and_failures_add_up_and_a_declined_order_is_no_failure() {
-        let orders = LoadResult { sold: 100, sold_out: 58, rejected: 46, unknown: 5, ..LoadResult::default() };
-        let load = LoadResult { achieved: 604, failed: 10, failed_operations: Some(55), ..orders };
+        let order_outcomes = Some(OrderCounts { sold: 100, sold_out: 58, declined: 6, failed: 45, ..OrderCounts::default() });
+        let orders = LoadResult { sold: 100, sold_out: 58, rejected: 46, unknown: 5, order_outcomes, ..LoadResult::default() };
+        let load = LoadResult { achieved: 604, failed: 10, failed_operations: 55, ..orders };
         assert_eq!(outcomes(&load, false)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
         assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other operations");
         assert_eq!(unknown_orders(&load).unwrap(), "5 failed orders got no clear response and may have been carried out");
         let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
-        assert_eq!(script.quotient(Metric::FailedShare).ok().unwrap().caveat, Some("shed operations are not counted"));
         script.fairness.buyers_tried = 1;
         script.in_flight_peak = Some(InFlight { orders: 1, transactions: 1, requests: 1 });
         assert_eq!(concurrency(&script).unwrap(), ONE_BUYER);
@@ -549,7 +550,7 @@ mod tests {
         let load = LoadResult { cancelled: 40, ..script };
         let held = RunResult { tickets: Some(sales), strategy: StrategyName::Hold, checks, load, ..RunResult::default() };
         assert_eq!(tickets(&held).unwrap(), "83 of 210 sold, net of cancellations; reservations caused temporary sell-outs");
-        let benchmark = LoadResult { achieved: 90, failed_operations: Some(2), shed: 10, ..LoadResult::default() };
+        let benchmark = LoadResult { achieved: 90, failed_operations: 2, shed: 10, ..LoadResult::default() };
         assert_eq!(
             outcomes(&benchmark, false)[0].1,
             ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]

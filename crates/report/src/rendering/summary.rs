@@ -616,7 +616,7 @@ impl<'run> Summary<'run> {
         let lines: Vec<_> = result.latency.iter().filter(is_main).collect();
         // The most important operation comes first.
         let Some(main) = lines.first().map(|line| line.operation) else { return };
-        let is_any_left_out = result.load.rejected > 0 || result.load.failed_operations.is_some_and(|failed| failed > 0);
+        let is_any_left_out = result.load.rejected > 0 || result.load.failed_operations > 0;
         let left_out =
             if is_any_left_out || result.load.shed > 0 { "; every row includes timeouts and shed operations, but not errors" } else { "" };
         let title = format!("{} in ms, from when an operation was due{left_out}", self.screen.paint(TITLE, "Response time"));

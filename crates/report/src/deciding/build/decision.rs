@@ -73,7 +73,7 @@ pub(super) fn decide(
 fn judge_objectives(run: &Run<'_>, measurements: &Measurements) -> Vec<ObjectiveResult> {
     let Some(terms) = run.terms() else { return Vec::new() };
     let of_whole_run = capacity::of_the_run(terms, &measurements.statistics);
-    objectives::judge_for(terms.amounts, &of_whole_run, &measurements.statistics, &measurements.latency)
+    objectives::judge_for(terms.amounts, &of_whole_run, &measurements.statistics, &measurements.readings)
 }
 
 fn judge_waivers(run: &Run<'_>, findings: &[Finding]) -> Vec<WaiverResult> {

@@ -100,7 +100,7 @@ impl Symptoms<'_> {
         if self.was_mostly_unavailable() || self.script_start_up_seconds().is_some() || self.load.was_interrupted_by_driver() {
             return None;
         }
-        let outcomes = self.load.outcomes.unwrap_or_default();
+        let outcomes = self.load.outcomes;
         if terms.arrivals.is_closed() {
             let waiting_share = f64::from(in_flight_median?) / f64::from(terms.buyers);
             return Some(Demand::of_closed_loop(waiting_share, outcomes));

@@ -15,12 +15,13 @@ use super::diagnosis::{Diagnosis, Symptoms};
 use super::reading::{Observers, Record};
 use super::run::Run;
 use crate::deciding::result::TicketsResult;
-use crate::deciding::{capacity, long_run};
+use crate::deciding::{capacity, long_run, objectives};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability};
 use crate::measuring::coverage::Coverage;
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::drivers::DriverResult;
 use crate::measuring::emergency_stop::EmergencyStop;
+use crate::measuring::figures::{self, Reading};
 use crate::measuring::latency::{self, Clock, LatencyLine, Order, PercentileDistribution};
 use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::list_sizes::Lists;
@@ -54,6 +55,8 @@ pub(super) struct Measurements {
     pub(super) reads_without_leases: Option<u64>,
     /// What the figures say about the bottleneck and the members.
     pub(super) diagnosis: Diagnosis,
+    /// Every metric that the result stores or an objective asks for.
+    pub(super) readings: Vec<Reading>,
     pub(super) load: LoadResult,
     pub(super) latency: Vec<LatencyLine>,
     pub(super) distributions: Vec<PercentileDistribution>,
@@ -128,7 +131,11 @@ pub(super) fn measure(run: &Run<'_>, observers: Observers, mut findings: Vec<Fin
         member_outages: &member_outages,
     };
 
+    let objectives = run.terms().map(|terms| capacity::of_the_run(terms, &statistics)).unwrap_or_default();
+    let wanted = figures::all_and(objectives::wanted(&objectives), &statistics);
+
     Measurements {
+        readings: figures::read(&wanted, &statistics, &latency),
         lists: list_sizes.finish(),
         diagnosis: symptoms.diagnose(),
         series: series::seconds(&statistics),

@@ -8,16 +8,16 @@
 use itertools::Itertools as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic, Timed, Unit};
-use ticketcd_base::settings::period::Period;
+use ticketcd_base::settings::metric::{Clock, Metric, Resource, Statistic, Timed, Unit};
+use ticketcd_base::settings::period::{Period, When};
 use ticketcd_history::annotation::Purpose;
 
 use super::runs::{plausible, relative};
 use super::side::{Latencies, Run, Side, quantile};
-use super::{ChangeOutcome, MetricChange};
-use crate::deciding::spread::figure;
-use crate::measuring::availability::{AvailabilityResult, Outage};
-use crate::measuring::latency::{line_of, tag};
+use super::{ChangeOutcome, MetricChange, metric_of};
+use crate::measuring::figure::Figure;
+use crate::measuring::figures::{COSTS, FAULTS_MAX};
+use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;
 
 /// With this many, the outermost quantile of a comparison of ten figures is the fifth resample from the end.
@@ -28,9 +28,6 @@ const INTERVALS_MAX: usize = 120;
 
 /// Intervals that a side needs before a lack of spread among them means anything.
 const INTERVALS_MIN: usize = 5;
-
-/// Faults whose costs are compared one by one, at most.
-const FAULTS_MAX: usize = 12;
 
 /// One figure of both sides.
 pub(super) struct Measure {
@@ -87,26 +84,29 @@ const QUANTILES: [(Statistic, f64); 3] = [(Statistic::P50, 0.5), (Statistic::P95
 type Part = fn(&SecondResult, f64) -> Interval;
 
 /// The figures that both sides have. One that only repeats another is left out, unless it is `named`.
+///
+/// Each run's stored figure decides whether it has a metric, and what its value is. Its intervals only show how much that value varies.
 pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> Vec<Measure> {
     let runs = || baseline.iter().chain(candidate);
-    let measure = |metric: Metric, quantile: f64, of: &dyn Fn(&Run) -> Option<Vec<Interval>>| {
-        let intervals = |run: &Run| of(run).filter(|intervals| !intervals.is_empty()).map(|intervals| merged(&intervals));
+    let measure = |metric: Metric, fault: Option<usize>, quantile: f64, of: &dyn Fn(&Run, &Figure) -> Option<Vec<Interval>>| {
+        let phase = fault.map_or(Period::Steady, |index| Period::Fault(When::During, index + 1));
+        let intervals = |run: &Run| Some(merged(&of(run, run.result.figures.get(metric, &phase)?).filter(|all| !all.is_empty())?));
         let side = |side: &Side| Some(Pool::new(side.iter().map(intervals).collect::<Option<_>>()?, quantile));
-        let bounds_from = [baseline, candidate].map(|side| side.iter().filter_map(|run| shortest_bound(run, metric)).reduce(f64::min));
-        Some(Measure { metric, fault: None, baseline: side(baseline)?, candidate: side(candidate)?, bounds_from })
+        let bound = |run: &Run| shortest_bound(run.result.figures.get(metric, &phase)?);
+        let bounds_from = [baseline, candidate].map(|side| side.iter().filter_map(bound).reduce(f64::min));
+        Some(Measure { metric, fault, baseline: side(baseline)?, candidate: side(candidate)?, bounds_from })
     };
-    // What the members needed, or how much they hold: one figure of each run, and the mean over runs.
-    let once =
-        |metric: Metric, of: &dyn Fn(&Run) -> Option<f64>| measure(metric, 0.0, &|run| Some(vec![Interval::quotient(of(run)?, 1.0)]));
-    // Times are compared in microseconds.
-    let scale = |metric: Metric| if metric.unit() == Unit::Milliseconds { 1e3 } else { 1.0 };
-    let of_result = |metric: Metric| once(metric, &|run| Some(figure(metric, &run.result).ok()?.value * scale(metric)));
-    let members = Resource::ALL.map(Metric::Members).into_iter().filter_map(of_result);
+    // A run has one value of such a metric, and the runs are compared by their mean. Times are compared in microseconds.
+    let once = |metric: Metric, fault: Option<usize>| {
+        let scale = if metric.unit() == Unit::Milliseconds { 1e3 } else { 1.0 };
+        measure(metric, fault, 0.0, &|_, figure| Some(vec![Interval::quotient(figure.value * scale, 1.0)]))
+    };
+    let members = Resource::ALL.into_iter().filter_map(|resource| once(Metric::Members(resource), None));
     // Runs that searched for it kept one rate after the other: figures of their whole load say nothing.
-    if let Some(capacity) = of_result(Metric::Capacity) {
+    if let Some(capacity) = once(Metric::Capacity, None) {
         return std::iter::once(capacity).chain(members).collect();
     }
-    let mut parts: Vec<(Metric, Part)> = vec![
+    let parts: [(Metric, Part); 4] = [
         (Metric::PurchasesPerSecond, |second, length| Interval::quotient(second.sold as f64, length)),
         (Metric::OperationsPerSecond, |second, length| {
             Interval::quotient(second.sale.map_or(second.achieved, |sale| sale.succeeded_in_time) as f64, length)
@@ -115,60 +115,55 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
             let (shed, due) = second.sale.map_or((second.shed, second.offered), |sale| (sale.outcomes.shed, sale.outcomes.due()));
             Interval::quotient(shed as f64, due as f64)
         }),
-    ];
-    parts.retain(|(metric, _)| *metric != Metric::PurchasesPerSecond || runs().all(|run| run.result.load.accepted() == 0));
-    // Runs that earlier versions recorded have none until `ticketcd report` writes their files again.
-    if runs().all(|run| run.result.load.failed_share.is_some()) {
-        parts.push((Metric::FailedShare, |second, _| {
+        (Metric::FailedShare, |second, _| {
             // By when operations were due, so that those that failed after the load ended count, as they do in the run's own share.
-            let by_end = second.failed.unwrap_or_default();
-            let outcomes = second.sale.map(|sale| sale.outcomes).or(second.outcomes);
-            let (failed, ended) = outcomes.map_or((by_end, second.achieved + by_end), |due| (due.failed(), due.ended()));
-            Interval::quotient(failed as f64, ended as f64)
-        }));
-    }
-    let mut measures: Vec<Measure> =
-        parts.into_iter().filter_map(|(metric, part)| measure(metric, 0.0, &|run| Some(quotients(run, part)))).collect();
-    // Where every purchase that was timed was sold, the latencies of the sold ones are those of all.
-    let [all, sold] = [Timed::All(Purpose::Purchase), Timed::SoldPurchase].map(|operation| tag(operation, Clock::Response));
-    let skips_sold = !named.iter().any(|name| name.starts_with(&sold)) && runs().all(|run| run.latency.get(&all) == run.latency.get(&sold));
-    for operation in Metric::OPERATIONS.into_iter().filter(|operation| *operation != Timed::SoldPurchase || !skips_sold) {
+            let outcomes = second.sale.map_or(second.outcomes, |sale| sale.outcomes);
+            Interval::quotient(outcomes.failed() as f64, outcomes.ended() as f64)
+        }),
+    ];
+    let mut measures =
+        parts.into_iter().filter_map(|(metric, part)| measure(metric, None, 0.0, &|run, _| Some(quotients(run, part)))).collect_vec();
+    for operation in Metric::OPERATIONS {
         let tag = tag(operation, Clock::Response);
-        let interval = |latencies| Interval { latencies, ..Interval::default() };
-        let latencies = |run: &Run| Some(run.latency.get(&tag)?.values().cloned().map(interval).collect::<Vec<_>>());
+        let latencies = |run: &Run, figure: &Figure| {
+            // The log lacks the sold-out responses. If slow ones raised the figure, the run's latencies are scaled to give that figure.
+            let factor = figure.without_refusals().filter(|without| *without > 0.0).map_or(1.0, |without| figure.value / without);
+            let scaled = |(microseconds, count): &(u64, u64)| ((*microseconds as f64 * factor).round() as u64, *count);
+            let interval = |latencies: &Latencies| Interval { latencies: latencies.iter().map(scaled).collect(), ..Interval::default() };
+            Some(run.latency.get(&tag)?.values().map(interval).collect())
+        };
+        if operation == Timed::SoldPurchase && !names_sales(named) && runs().all(has_sold_all) {
+            continue;
+        }
         for (statistic, quantile) in QUANTILES {
-            measures.extend(measure(Metric::Latency { operation, clock: Clock::Response, statistic }, quantile, &latencies));
+            measures.extend(measure(Metric::Latency { operation, clock: Clock::Response, statistic }, None, quantile, &latencies));
         }
     }
     let delivery = |statistic| Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic };
     let per_run = [Metric::KeysPerSecond, Metric::GrantsPerSecond, delivery(Statistic::P50), delivery(Statistic::P99)];
-    measures.extend(per_run.into_iter().filter_map(of_result));
+    measures.extend(per_run.into_iter().filter_map(|metric| once(metric, None)));
     for fault in disturbed_parts(&runs().collect::<Vec<_>>()) {
-        for metric in [Metric::Outage(Access::Write), Metric::Outage(Access::Read), Metric::LeaderOutage, Metric::FailedRequests] {
-            let is_open =
-                |run: &Run| availability(run, fault).and_then(|cost| outage(metric, cost)).is_some_and(|outage| outage.is_lower_bound);
-            let bounds_from = [baseline, candidate].map(|side| side.iter().any(is_open).then_some(0.0));
-            let measure = once(metric, &|run| cost(metric, availability(run, fault)?));
-            measures.extend(measure.map(|measure| Measure { fault, bounds_from, ..measure }));
-        }
+        measures.extend(COSTS.into_iter().filter_map(|metric| once(metric, fault)));
     }
     measures.extend(members);
     measures
 }
 
-/// The value from which on a run's metric is only a lower bound. For a latency, that is its shortest lower bound in microseconds.
-fn shortest_bound(run: &Run, metric: Metric) -> Option<f64> {
-    let (operation, clock) = match metric {
-        Metric::Latency { operation, clock: Clock::Response, .. } => (operation, Clock::Response),
-        // Each run has one figure of these.
-        _ => return figure(metric, &run.result).ok()?.is_lower_bound().then_some(0.0),
-    };
-    let load = &run.result.load;
-    // Earlier versions left shed operations out of their files and took timeouts for measurements.
-    if load.outcomes.is_none() && (load.shed > 0 || load.unknown_operations.is_some_and(|unknown| unknown > 0)) {
-        return Some(0.0);
-    }
-    Some((line_of(&run.result.latency, operation, &Period::Steady, clock)?.unmeasured.shortest_bound_ms? * 1e3).round())
+fn names_sales(named: &[String]) -> bool {
+    named.iter().any(|name| matches!(metric_of(name), Some(Metric::Latency { operation: Timed::SoldPurchase, .. })))
+}
+
+/// Whether every purchase that was timed was sold, so that the latencies of the sold ones would repeat those of all.
+fn has_sold_all(run: &Run) -> bool {
+    let latencies = |operation| run.latency.get(&tag(operation, Clock::Response));
+    latencies(Timed::All(Purpose::Purchase)) == latencies(Timed::SoldPurchase)
+}
+
+/// The value from which on a figure is only a lower bound. The latencies of several runs are pooled, so a run's shortest lower bound
+/// counts even if its own percentile is below it. It is in microseconds.
+fn shortest_bound(figure: &Figure) -> Option<f64> {
+    let of_latency = figure.unmeasured().shortest_bound_ms.map(|ms| (ms * 1e3).round());
+    of_latency.or(figure.is_lower_bound().then_some(0.0))
 }
 
 /// The whole load of runs with faults, and each of their faults if there are several and all runs have the same.
@@ -181,33 +176,9 @@ fn disturbed_parts(runs: &[&Run]) -> Vec<Option<usize>> {
     }
 }
 
-fn availability(run: &Run, fault: Option<usize>) -> Option<&AvailabilityResult> {
-    match fault {
-        Some(fault) => run.result.faults.get(fault).and_then(|fault| fault.availability_during.as_ref().or(fault.availability.as_ref())),
-        None => run.result.availability.as_ref().map(|availability| &availability.whole),
-    }
-}
-
-/// An outage in microseconds, as all times here, or the failed requests.
-fn cost(metric: Metric, availability: &AvailabilityResult) -> Option<f64> {
-    match metric {
-        Metric::FailedRequests => Some(availability.failed_requests as f64),
-        _ => outage(metric, availability).map(|outage| outage.seconds * 1e6),
-    }
-}
-
-fn outage(metric: Metric, availability: &AvailabilityResult) -> Option<Outage> {
-    match metric {
-        Metric::LeaderOutage => availability.leader_outage,
-        Metric::Outage(access) => availability.outage(access),
-        _ => None,
-    }
-}
-
 fn quotients(run: &Run, part: Part) -> Vec<Interval> {
-    let length = |second: &SecondResult| second.length_seconds.unwrap_or((run.result.load.seconds - second.second as f64).clamp(0.0, 1.0));
     let with_stock = run.result.series.iter().filter(|second| second.sale.is_none_or(|sale| sale.seconds > 0.0));
-    with_stock.map(|second| part(second, second.sale.map_or_else(|| length(second), |sale| sale.seconds))).collect()
+    with_stock.map(|second| part(second, second.sale.map_or(second.length_seconds, |sale| sale.seconds))).collect()
 }
 
 /// The same in at most [`INTERVALS_MAX`] intervals, each of several that follow one another.

@@ -9,9 +9,7 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use statrs::statistics::Statistics as _;
-use ticketcd_base::settings::metric::{Metric, Timed};
-use ticketcd_base::settings::period::Period;
-use ticketcd_history::annotation::Purpose;
+use ticketcd_base::settings::metric::Metric;
 
 use super::bootstrap::{Measure, measures};
 use super::runs::Worsening;
@@ -19,9 +17,8 @@ use super::side::{Run, Side};
 use super::{Comparison, Difference, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject, metric_of};
 use crate::deciding::matrix::{LEADER_SHARE_DIFFERENCE_MAX, leader_share, places_leader};
 use crate::deciding::result::RunVerdict;
-use crate::deciding::spread::figure;
 use crate::measuring::bottleneck::disturbance;
-use crate::measuring::latency::line_of;
+use crate::measuring::figure::Figure;
 use crate::measuring::settling::SteadyState;
 
 /// A kind of operation that the baseline's runs made less often than this may be missing from a candidate's run by chance.
@@ -228,7 +225,7 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure],
     }
     let check = |name: &String| {
         let (metric, is_required) = (metric_of(name), required.contains(name));
-        let lacks = |side: &Side| metric.is_some_and(|metric| side.iter().any(|run| figure(metric, &run.result).is_err()));
+        let lacks = |side: &Side| metric.is_some_and(|metric| side.iter().any(|run| run.figure(metric).is_none()));
         let undecided = Some(GateOutcome::Undecided);
         let measure = measures.iter().find(|measure| Some(measure.metric) == metric && measure.name() == *name);
         let worsening = measure.and_then(|measure| Worsening::of(measure.metric, measure.of_runs()));
@@ -273,7 +270,7 @@ fn check_failures(rule: &GateRule, comparison: &Comparison, measures: &[Measure]
                 false => judge(change, &rule, false, worsening.is_some_and(|worsening| is_suspect(worsening, &rule))),
             }
         }
-        None if candidate.iter().any(|run| run.result.load.failed_share.is_none()) => (undecided, GateReason::NotInCandidate),
+        None if candidate.iter().any(|run| run.figure(Metric::FailedShare).is_none()) => (undecided, GateReason::NotInCandidate),
         None => (undecided, GateReason::NotInBaseline),
     };
     Some(GateCheck { subject: GateSubject::Failures, name, outcome, reason })
@@ -286,10 +283,10 @@ fn vanished(comparison: &Comparison, baseline: &Side, candidate: &Side) -> Vec<S
         return Vec::new();
     }
     let is_common = |metric: Metric| {
-        baseline.iter().all(|run| figure(metric, &run.result).is_ok_and(|figure| figure.samples.is_none_or(|all| all >= OPERATIONS_MIN)))
+        baseline.iter().all(|run| run.figure(metric).is_some_and(|figure| figure.samples.is_none_or(|all| all >= OPERATIONS_MIN)))
     };
     let of_baseline = measures(baseline, baseline, &[]).into_iter().map(|measure| measure.metric);
-    let is_lacking = |metric: Metric| candidate.iter().any(|run| figure(metric, &run.result).is_err());
+    let is_lacking = |metric: Metric| candidate.iter().any(|run| run.figure(metric).is_none());
     let lacking = of_baseline.filter(|metric| is_lacking(*metric) && is_common(*metric));
     lacking.map(|metric| metric.to_string()).collect()
 }
@@ -326,9 +323,5 @@ fn judge(change: &MetricChange, rule: &GateRule, is_required: bool, is_suspect: 
 
 /// Whether a latency leaves out more failed operations than it includes. Failing fast is a cheap way to look fast.
 fn has_mostly_failed(run: &Run, metric: Option<Metric>) -> bool {
-    let Some(Metric::Latency { operation, clock, .. }) = metric else { return false };
-    // The line of the sales does not list the orders that failed.
-    let with_failures = if operation == Timed::SoldPurchase { Timed::All(Purpose::Purchase) } else { operation };
-    let [timed, all] = [operation, with_failures].map(|operation| line_of(&run.result.latency, operation, &Period::Steady, clock));
-    timed.zip(all).is_some_and(|(timed, all)| all.unmeasured.rejected.saturating_sub(all.unmeasured.declined) > timed.count)
+    metric.and_then(|metric| run.figure(metric)).is_some_and(Figure::leaves_most_out)
 }

@@ -9,6 +9,8 @@ use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::Metric;
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_file::{self, RunFileError};
 use ticketcd_history::run_info::Profile;
@@ -17,6 +19,7 @@ use super::intended::etcd_flag;
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::stored::{FILE_BYTES_MAX, is_plain_name, read_matrix};
+use crate::measuring::figure::Figure;
 
 /// A run that takes part in a comparison.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -143,6 +146,11 @@ impl Run {
             row: None,
         };
         Self { described, result, directory: PathBuf::new(), settings: BTreeMap::new(), latency, incomplete_matrix: None }
+    }
+
+    /// The stored figure of a metric over the whole load.
+    pub(super) fn figure(&self, metric: Metric) -> Option<&Figure> {
+        self.result.figures.get(metric, &Period::Steady)
     }
 
     /// What no two runs share: when it began, with which seed.

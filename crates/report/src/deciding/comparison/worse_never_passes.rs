@@ -18,7 +18,7 @@ use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::ranked::empty_histogram;
 use crate::measuring::resources::MemberResources;
 use crate::measuring::series::SecondResult;
-use crate::testing::{noise, seeded};
+use crate::testing::{noise, seeded, with_figures};
 
 /// Resampling only widens an interval, and no pass depends on one. With so few resamples, a gate fails at least as often as a real one.
 const RESAMPLES: usize = 4;
@@ -52,7 +52,9 @@ impl Figures {
     fn run(self, seed: u64, purchases: &LatencyLine) -> Run {
         let sold = (10_000.0 * self.rate) as u64;
         let mut result = RunResult { verdict: RunVerdict::Pass, seed, ..RunResult::default() };
-        let second = |second| SecondResult { second, offered: sold, achieved: sold, sold, ..SecondResult::default() };
+        let outcomes = OutcomeCounts { succeeded: sold, ..OutcomeCounts::default() };
+        let second =
+            |second| SecondResult { second, length_seconds: 1.0, outcomes, offered: sold, achieved: sold, sold, ..SecondResult::default() };
         result.series = (0..SECONDS).map(second).collect();
         (result.load.seconds, result.load.sold, result.load.failed_share) = (SECONDS as f64, sold * SECONDS, Some(0.0));
         let [resident_mib, database_mib, cpu_percent] = self.resources.map(|factor| 50.0 * factor);
@@ -61,7 +63,7 @@ impl Figures {
         let groups = self.latencies.into_iter().zip([(5e3, 80), (2e4, 17), (8e4, 3)]);
         let latencies = groups.map(|(factor, (usual_us, percent))| ((factor * usual_us) as u64, sold * percent / 100)).collect_vec();
         let seconds = (0..SECONDS).map(|second| (second, latencies.clone())).collect();
-        Run::made(result, [("purchase.response".to_owned(), seconds)].into_iter().filter(|_| !self.has_no_latency).collect())
+        Run::made(with_figures(result), [("purchase.response".to_owned(), seconds)].into_iter().filter(|_| !self.has_no_latency).collect())
     }
 }
 

@@ -101,7 +101,6 @@ pub(crate) fn response(operation: Timed, statistic: Statistic) -> Metric {
 /// The metric that says how much these variants got done.
 pub(crate) fn speed(variants: &[Variant]) -> Metric {
     let is_common = |metric: &Metric| variants.iter().flat_map(Variant::measured).all(|row| row.figure(*metric).is_some());
-    // A search may have found no rate for some of them.
     let capacity = all_runs(variants).find_map(|row| row.figure(Metric::Capacity)).map(|_| Metric::Capacity);
     let keys = varies(variants, "kv.txn_ops").then_some(Metric::KeysPerSecond);
     let work = keys.into_iter().chain([Metric::PurchasesPerSecond, Metric::GrantsPerSecond]).find(is_common);

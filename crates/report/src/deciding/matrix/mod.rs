@@ -17,7 +17,7 @@ use ticketcd_judge::explain::Explain;
 
 use crate::deciding::objectives::ObjectiveResult;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
-use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
+use crate::deciding::spread::{MetricSpread, spreads};
 use crate::deciding::verification::Verification;
 use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::coverage_points::CoveragePoint;
@@ -386,9 +386,14 @@ impl MatrixRow {
     }
 }
 
+fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
+    result.figures.of_whole_load().filter(|(_, figure)| figure.is_lower_bound()).map(|(name, _)| name.to_owned()).collect()
+}
+
 /// The figures of a run, with the rates that it had after a slow start.
 fn steady_figures(result: &RunResult) -> BTreeMap<String, f64> {
-    let (mut figures, load) = (figures(result), &result.load);
+    let mut figures: BTreeMap<_, _> = result.figures.of_whole_load().map(|(name, figure)| (name.to_owned(), figure.value)).collect();
+    let load = &result.load;
     let Some(start) = load.slow_start.filter(|_| load.operations_per_second > 0.0) else { return figures };
     // Keys and grants come in a fixed proportion to the operations.
     let gain = start.operations_per_second / load.operations_per_second;
@@ -458,6 +463,10 @@ mod tests {
         (load.sold, load.seconds, load.purchases_per_second, load.operations_per_second) = (120, 5.0, 24.0, 48.0);
         load.slow_start =
             Some(crate::measuring::settling::SlowStart { seconds: 1.0, operations_per_second: 60.0, purchases_per_second: 30.0 });
+        result.figures = [(Metric::PurchasesPerSecond, 24.0), (Metric::OperationsPerSecond, 48.0)]
+            .map(|(rate, value)| (rate, Default::default(), crate::measuring::figure::Figure::exact(value, rate.unit())))
+            .into_iter()
+            .collect();
         let row = MatrixRow::new(&result, String::new());
         assert_eq!([Metric::PurchasesPerSecond, Metric::OperationsPerSecond].map(|rate| row.figure(rate)), [Some(30.0), Some(60.0)]);
         assert_eq!((row.purchases_per_second, row.slow_start_seconds), (30.0, Some(1.0)));

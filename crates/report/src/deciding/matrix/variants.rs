@@ -62,9 +62,7 @@ impl Variant<'_> {
     }
 
     pub(crate) fn values(&self, metric: Metric) -> Vec<f64> {
-        // A search that held no rate is the worst of a variant's searches, and must not drop out.
-        let if_none = (metric == Metric::Capacity && self.runs.iter().any(|row| row.figure(metric).is_some())).then_some(0.0);
-        self.measured().filter_map(|row| row.figure(metric).or(if_none)).collect()
+        self.measured().filter_map(|row| row.figure(metric)).collect()
     }
 
     /// What limited most of its runs.

@@ -172,8 +172,12 @@ impl fmt::Display for Statement<'_> {
                 out,
                 "No operation succeeded in the measurement window ({}), so the run did not test the cluster under this load. Use a longer \
                  load.duration or a lower load.",
-                nonzero_counts(&[(load.all_failed(), "failed"), (load.abandoned(), "abandoned"), (load.succeeded(), "succeeded later")])
-                    .join(", ")
+                nonzero_counts(&[
+                    (load.failed_operations, "failed"),
+                    (load.outcomes.abandoned, "abandoned"),
+                    (load.succeeded(), "succeeded later")
+                ])
+                .join(", ")
             ),
             Self::InterruptedBeforeFirstSale => {
                 out.write_str("The run was interrupted before any order of its measurement window was confirmed, so it tested too little.")
@@ -272,7 +276,7 @@ pub(crate) fn most_often(load: &LoadResult) -> String {
     let Some(error) = load.main_error() else { return String::new() };
     let groups = || load.failures.iter().filter(|group| group.example.ends_with(error));
     let failed_by = |cause| load.failures.iter().filter(|group| group.cause == cause).map(|group| group.operations).sum::<u64>();
-    let with = if load.failed_operations == Some(1) { "with" } else { "most often with" };
+    let with = if load.failed_operations == 1 { "with" } else { "most often with" };
     // The text would only name a socket or a port.
     match load.failures.iter().map(|group| group.cause).max_by_key(|cause| failed_by(*cause)) {
         Some(FailureCause::Down) => return format!(", {with} a member that was down"),

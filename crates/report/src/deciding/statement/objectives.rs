@@ -81,7 +81,12 @@ impl fmt::Display for Judged<'_> {
         };
         let value = figure.bucket().map_or_else(exact, BucketBounds::in_words);
         let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
-        let remarks = [slow_refusals(figure), self.doubt(figure), figure.unmeasured().left_out(), figure.caveat.map(str::to_owned)];
+        let remarks = [
+            slow_refusals(figure),
+            self.doubt(figure),
+            figure.unmeasured().left_out(),
+            figure.caveat.map(|caveat| caveat.in_words().to_owned()),
+        ];
         let remarks = remarks.into_iter().flatten().join("; ");
         let remarks = if remarks.is_empty() { remarks } else { format!(" ({remarks})") };
         let void = match self.void {
@@ -113,7 +118,7 @@ impl Judged<'_> {
 
 /// Why a figure is higher than the summary's latency, which leaves sold-out responses out.
 fn slow_refusals(figure: &Figure) -> Option<String> {
-    let Precision::Operations { without_refusals: Some(value), .. } = figure.precision else { return None };
+    let value = figure.without_refusals()?;
     let [with, without] = [figure.value, value].map(|value| Figure { value, is_uncertain: false, ..figure.clone() }.with_unit());
     (with != without).then(|| format!("an objective also counts slow sold-out responses, and without them it was {without}"))
 }
@@ -144,9 +149,6 @@ impl fmt::Display for NotMeasured {
             Self::OnlyAccepted => "the shop does not show when it sold the orders that it accepted",
             Self::NoOrder => "no order was placed",
             Self::NothingEnded => "no operation ended",
-            Self::NoRateHeld => "no rate was held",
-            Self::Slowed => "ticketcd slowed the load down, and its pauses look like outages",
-            Self::NotStored => "the result files do not contain it",
         })
     }
 }
@@ -160,7 +162,7 @@ fn explain_unknown(precision: &Precision) -> Option<String> {
                 [Some(*above_ms).filter(|ms| *ms > 0.0), *at_most_ms].into_iter().flatten().map(|ms| format!("{ms}ms")).join(" or ");
             ("etcd's histogram is no more precise than that".to_owned(), format!("use {bounds} as the bound"))
         }
-        Precision::AtLeast(unfinished) | Precision::UpTo(_, unfinished) => return explain_unfinished(unfinished),
+        Precision::AtLeast(unfinished) | Precision::UpTo { unfinished, .. } => return explain_unfinished(unfinished),
         Precision::Operations { unmeasured, without_refusals, .. } if unmeasured.lower_bounds().is_none() => {
             let ending = match (unmeasured.sold_out > 0 || without_refusals.is_some(), unmeasured.rejected > 0) {
                 (false, _) => "failed",
@@ -192,6 +194,7 @@ fn explain_unfinished(unfinished: &Unfinished) -> Option<String> {
     let (why, remedy) = match unfinished {
         Unfinished::NotStored => return None,
         Unfinished::Recovery => return Some("the members were not seen to recover from a fault".to_owned()),
+        Unfinished::Search => return Some("the search did not find the cluster's limit, so it may hold more".to_owned()),
         Unfinished::Growth => return Some("the size passed the bound between two samples, around the end of that phase".to_owned()),
         Unfinished::KeepAlive => return Some("a keep-alive failed, so it is not known when its lease was due".to_owned()),
         Unfinished::Collectors => return Some("some writes timed out, or never reached a member's watch".to_owned()),

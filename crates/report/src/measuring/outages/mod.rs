@@ -259,11 +259,7 @@ impl Outages {
         self.measure(window, &self.context(timeline, Charge::InFull))
     }
 
-    /// Why the fault table may show less than this outage.
-    pub(crate) fn caveat(&self, outage: &Outage, timeline: &Timeline) -> Option<&'static str> {
-        self.is_mostly_stranded(outage, timeline).then_some("all clients were waiting at members that were cut off from the majority")
-    }
-
+    /// Whether the clients spent most of an outage at members that were cut off. The fault table may then show less than this outage.
     pub(crate) fn is_mostly_stranded(&self, outage: &Outage, timeline: &Timeline) -> bool {
         let since_start = |time: Gap| (timeline.seconds(time.began).max(outage.start_seconds), timeline.seconds(time.ended));
         // Its length leaves out ticketcd's own pauses.

@@ -13,12 +13,13 @@ use crate::deciding::result::{MemberResult, RunResult, RunVerdict};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage};
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::latency::{Order, Sample, measure, write_log};
-use crate::measuring::operations::Outcome;
+use crate::measuring::operations::{Outcome, OutcomeCounts};
 use crate::measuring::resources::{HostResources, MemberResources, ResourcesResult};
 use crate::measuring::series::SecondResult;
 use crate::measuring::spool::Spool;
 use crate::measuring::windows::{FaultResult, Window};
 use crate::rendering::matrix::{MatrixResult, MatrixRow, VariedSetting};
+use crate::testing::with_figures;
 
 const SECOND: u64 = 1_000_000_000;
 const SECONDS: u64 = 20;
@@ -36,6 +37,8 @@ impl Made {
     fn new(number: u64) -> Self {
         let series = (0..SECONDS).map(|second| SecondResult {
             second,
+            length_seconds: 1.0,
+            outcomes: OutcomeCounts { succeeded: 100, ..OutcomeCounts::default() },
             offered: 100,
             achieved: 100,
             sold: 90 + (second + number) % 5,
@@ -72,7 +75,7 @@ impl Made {
         if result.latency.is_empty() {
             result.latency = measure(&samples.iter().copied().collect(), std::slice::from_ref(&load), Order::OfMetrics).0;
         }
-        fs::write(path.join("result.json"), serde_json::to_vec(&result).unwrap()).unwrap();
+        fs::write(path.join("result.json"), serde_json::to_vec(&with_figures(result)).unwrap()).unwrap();
         write_log(File::create(path.join("latency.hlog")).unwrap(), &Spool::from_iter(samples), Some(&load), true).unwrap();
         path
     }
@@ -410,7 +413,7 @@ fn a_metric_with_an_outcome_never_asks_for_more_runs() {
 fn a_change_that_rests_on_too_few_seconds_needs_more_runs() {
     let brief = |number, sold| {
         let mut made = Made::new(number);
-        made.result.series = vec![SecondResult { sold, ..SecondResult::default() }];
+        made.result.series = vec![SecondResult { sold, length_seconds: 1.0, ..SecondResult::default() }];
         made
     };
     let sales = compared(&[brief(1, 10)], &[brief(2, 2)], false).unwrap().0.metrics.remove(0);

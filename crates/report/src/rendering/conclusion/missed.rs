@@ -129,7 +129,7 @@ impl<'run> Miss<'run> {
                 !is_below_network && !is_due_to_fault && before.is_none_or(|before| before.is_lower_bound() || before.value >= self.bound)
             }
             Metric::FailedShare | Metric::UnknownShare | Metric::FailedRequests => {
-                2 * result.unexplained_failures() >= result.load.all_failed()
+                2 * result.unexplained_failures() >= result.load.failed_operations
             }
             Metric::LeaderChanges => (result.faults.iter().filter(|fault| fault.without_leader().is_some()).count() as f64) < self.bound,
             // Nobody knows what the rate would have been under the same faults on a quiet machine.

@@ -148,7 +148,7 @@ fn throughput(result: &RunResult) -> Option<Tile> {
     let load = &result.load;
     Some(match &result.capacity {
         Some(capacity) => {
-            let value = capacity.figure().map_or_else(|_| "–".to_owned(), |figure| figure.in_cell());
+            let value = capacity.per_second.map_or_else(|| "–".to_owned(), |_| capacity.figure().in_cell());
             Tile::new("Capacity", value, "operations of all kinds".to_owned()).showing(Metric::Capacity)
         }
         None => {
@@ -160,14 +160,13 @@ fn throughput(result: &RunResult) -> Option<Tile> {
 
 fn errors(result: &RunResult) -> Option<Tile> {
     let load = &result.load;
-    load.failed_operations?;
     let (failed, ended) = load.failed_of_ended();
     let shed = load.sale.map_or(load.shed, |sale| sale.counts.outcomes.shed);
     let more = if shed > 0 { format!("; {} more were shed", count(shed)) } else { String::new() };
     // The note below the table of operations says what this leaves out.
     let in_sale = if load.left_out_of_shares().is_some() { " in the sale" } else { "" };
     let cause = if failed > 0 { most_often(load) } else { String::new() };
-    let later = match load.all_failed().saturating_sub(failed) {
+    let later = match load.failed_operations.saturating_sub(failed) {
         0 => String::new(),
         later => format!("; {} failed afterwards", count(later)),
     };
@@ -177,7 +176,7 @@ fn errors(result: &RunResult) -> Option<Tile> {
     let tile =
         Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
     // Errors violate no guarantee, but a green verdict must not hide them.
-    Some(Tile { class: if load.all_failed() + load.shed > 0 { ERRORS } else { "" }, ..tile })
+    Some(Tile { class: if load.failed_operations + load.shed > 0 { ERRORS } else { "" }, ..tile })
 }
 
 fn latency(result: &RunResult) -> Option<Tile> {

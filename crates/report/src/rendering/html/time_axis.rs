@@ -76,7 +76,7 @@ pub(super) fn last_incident(result: &RunResult) -> f64 {
     let outages = result.member_outages.iter().map(|outage| outage.until_seconds);
     let leader_changes = result.leadership.iter().flat_map(|leader| [leader.from_seconds, leader.until_seconds]);
     let leader_changes = leader_changes.filter(|at| *at < result.load.seconds);
-    let troubled = result.series.iter().filter(|second| second.failed.unwrap_or(0) + second.shed > 0);
+    let troubled = result.series.iter().filter(|second| second.failed + second.shed > 0);
     let failures = troubled.map(|second| (second.second + result.interval_seconds()) as f64);
     let write_outage = result.availability.as_ref().and_then(|availability| availability.whole.write_outage);
     let stall = write_outage.map(|outage| outage.start_seconds + outage.seconds);
@@ -113,7 +113,7 @@ mod tests {
         let mut result = run_of_a_minute();
         result.faults.push(FaultResult { start_seconds: Some(20.0), end_seconds: Some(25.0), ..FaultResult::default() });
         assert_eq!(seconds(last_incident(&result)), "27.0 s");
-        result.series.push(SecondResult { second: 40, failed: Some(1), ..SecondResult::default() });
+        result.series.push(SecondResult { second: 40, failed: 1, ..SecondResult::default() });
         assert_eq!(seconds(last_incident(&result)), "43.0 s");
         result.checks.push(found_by_ledger("lost_order", "An order was lost."));
         result.checks[0].anomalies[0].first.at_seconds = Some(50.0);

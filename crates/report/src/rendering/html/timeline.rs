@@ -57,7 +57,7 @@ impl Timeline {
         Some(Self {
             faults: if is_below_sale { None } else { faults::swimlane(result, &axis) },
             charts: [throughput(result, time), latency(result, time)],
-            is_coarse: is_below_sale && result.series.len() < SECONDS_MIN && result.load.all_failed() + result.load.shed == 0,
+            is_coarse: is_below_sale && result.series.len() < SECONDS_MIN && result.load.failed_operations + result.load.shed == 0,
             legend: legend.dedup().collect(),
             members: members.collect(),
             program: program_swimlanes(result, &axis),
@@ -88,7 +88,7 @@ fn throughput(result: &RunResult, time: TimeAxis) -> Chart {
     } else {
         lines.extend(rate_line(result, "others that succeeded", "seven", |second| succeeded(second).saturating_sub(second.sold)));
     }
-    lines.extend(rate_line(result, "failed", "errors", |second| second.failed.unwrap_or(0)));
+    lines.extend(rate_line(result, "failed", "errors", |second| second.failed));
     lines.extend(rate_line(result, "shed", "errors dashed", |second| second.shed));
     let title = format!("Operations per second{}", without_sold_out(result));
     Chart::over_time("throughput", &title, "", time.intervals(result), lines, faults::bands(result))

@@ -9,12 +9,12 @@ use ticketcd_history::event::ShedOperation;
 
 use super::history::{History, MS, Run, refusal, timeout};
 use crate::deciding::result::RunResult;
-use crate::deciding::spread::figures;
 use crate::measuring::latency::Clock;
 use crate::measuring::operations::OutcomeCounts;
 use crate::numbers::rate;
 use crate::rendering::facts::Verbosity;
 use crate::rendering::{comparison, export, summary};
+use crate::testing::figures;
 
 /// A random load, and what became of its operations.
 fn random_run(seed: u64) -> (Run, OutcomeCounts) {
@@ -55,8 +55,8 @@ fn random_run(seed: u64) -> (Run, OutcomeCounts) {
 
 fn assert_counts_add_up(result: &RunResult, expected: OutcomeCounts) {
     let RunResult { load, series, latency, .. } = result;
-    assert_eq!(load.outcomes, Some(expected));
-    assert_eq!((load.offered, load.achieved, load.failed_operations), (expected.due(), expected.ended(), Some(expected.failed())));
+    assert_eq!(load.outcomes, expected);
+    assert_eq!((load.offered, load.achieved, load.failed_operations), (expected.due(), expected.ended(), expected.failed()));
     assert_eq!(load.operations_per_second, load.rated_successes() as f64 / load.seconds);
     assert_eq!(load.purchases_per_second, load.sold_in_time() as f64 / load.seconds);
     assert_eq!(load.failures.iter().map(|group| group.operations).sum::<u64>(), expected.failed());
@@ -88,7 +88,7 @@ fn assert_export_agrees(run: &Run, expected: OutcomeCounts) {
     assert!((run.line(Purpose::Put, Clock::Response).p95_ms / p95 - 1.0).abs() < 0.002);
 }
 
-/// `compare` reads the series and `latency.hlog`, a matrix reads the result, and objectives read the samples.
+/// `compare` pools the series and `latency.hlog`, which must add up to the figure that matrices and objectives read.
 pub(super) fn assert_metrics_agree(run: &Run, result: &RunResult, latency: &str) {
     let side = comparison::read(&[run.directory.path().to_owned()]).unwrap();
     let compared = comparison::compare(&side, &side, true).unwrap();
@@ -112,7 +112,7 @@ fn the_counts_add_up_and_all_outputs_agree() {
         assert_counts_add_up(&run.report.result, expected);
         assert_export_agrees(&run, expected);
         let stored: RunResult = serde_json::from_slice(&std::fs::read(run.directory.path().join("result.json")).unwrap()).unwrap();
-        assert_eq!(stored.load.outcomes, Some(expected));
+        assert_eq!(stored.load.outcomes, expected);
         assert_metrics_agree(&run, &stored, "put.response.p95");
         let text = summary::render_with(&stored, Verbosity::Verbose, Screen::plain(400));
         assert!(text.contains(&rate(stored.load.purchases_per_second)), "{text}");

@@ -7,8 +7,8 @@ use ticketcd_history::event::{Event, ShedOperation};
 use ticketcd_history::request::{Response, ResponseBody};
 
 use super::history::{History, MS, OPEN_LOOP, Run, failure, refusal, timeout};
+use crate::deciding::matrix::MatrixRow;
 use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
-use crate::deciding::spread::lower_bounds;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::statistics::LoadModel;
@@ -64,11 +64,11 @@ fn a_freeze_with_enough_clients_is_measured_exactly() {
 fn shed_operations_wait_until_a_client_is_free() {
     let run = freeze_with_few_clients(|history, due| history.shed(THAW, 1, vec![ShedOperation { due, waited: THAW - due }])).into_run();
     let load = &run.report.result.load;
-    assert_eq!(load.outcomes, Some(OutcomeCounts { succeeded: 1_408, shed: 592, ..OutcomeCounts::default() }));
+    assert_eq!(load.outcomes, OutcomeCounts { succeeded: 1_408, shed: 592, ..OutcomeCounts::default() });
     assert_eq!(load.operations_per_second, 140.8);
     let line = run.line(Purpose::Put, Clock::Response);
     assert_eq!([Statistic::P50, Statistic::P90].map(|statistic| line.figure(statistic).with_unit()), ["1.0 ms", "at least 2.0 s"]);
-    assert!(lower_bounds(&run.report.result).contains("put.response.p90"));
+    assert!(MatrixRow::new(&run.report.result, String::new()).lower_bounds.contains("put.response.p90"));
     assert_outcomes(
         &run,
         &[
@@ -123,7 +123,7 @@ fn a_lock_that_was_shed_was_not_acquired_in_time_either() {
     }
     history.shed(1_000 * MS, 40, vec![ShedOperation { due: 500 * MS, waited: 300 * MS }; 40]);
     let run = history.into_run();
-    assert_eq!(run.report.result.load.outcomes, Some(OutcomeCounts { succeeded: 100, shed: 40, ..OutcomeCounts::default() }));
+    assert_eq!(run.report.result.load.outcomes, OutcomeCounts { succeeded: 100, shed: 40, ..OutcomeCounts::default() });
     assert_outcomes(&run, &[("acquire.response.p90 below 100ms", Missed), ("acquire.response.p90 below 1s", Unknown)]);
 }
 
@@ -175,7 +175,7 @@ fn an_operation_has_timed_out_whichever_of_its_requests_did() {
         history.order(0, 500 * MS, outcome, &failures, has_written);
     }
     let run = history.into_run();
-    assert_eq!(run.report.result.load.outcomes, Some(OutcomeCounts { succeeded: 2, timed_out: 7, ..OutcomeCounts::default() }));
+    assert_eq!(run.report.result.load.outcomes, OutcomeCounts { succeeded: 2, timed_out: 7, ..OutcomeCounts::default() });
     let purchases = run.line(Purpose::Purchase, Clock::Response);
     assert_eq!((purchases.count, purchases.unmeasured.timed_out, purchases.unmeasured.gave_up), (6, 4, 1));
     assert_outcomes(&run, &[("purchase.sold.response.max below 1s", Unknown), ("lock.service.p50 below 1s", Unknown)]);
@@ -203,7 +203,7 @@ fn what_is_in_flight_when_the_record_ends_is_unfinished() {
     history.unfinished_put(500 * MS);
     history.place_order(800 * MS);
     let run = history.into_run();
-    assert_eq!(run.report.result.load.outcomes, Some(OutcomeCounts { unfinished: 2, ..OutcomeCounts::default() }));
+    assert_eq!(run.report.result.load.outcomes, OutcomeCounts { unfinished: 2, ..OutcomeCounts::default() });
     let longest = |purpose| run.line(purpose, Clock::Response).figure(Statistic::Max).with_unit();
     assert_eq!([Purpose::Put, Purpose::Purchase].map(longest), ["at least 1.5 s", "at least 1.2 s"]);
 }
@@ -302,7 +302,7 @@ fn a_script_that_hangs_after_its_write_does_not_take_the_failed_read_of_another_
         paid_cents: 0,
         attempts: 1,
     }));
-    assert_eq!(history.into_run().report.result.load.outcomes, Some(OutcomeCounts { timed_out: 1, ..OutcomeCounts::default() }));
+    assert_eq!(history.into_run().report.result.load.outcomes, OutcomeCounts { timed_out: 1, ..OutcomeCounts::default() });
 }
 
 #[test]
@@ -334,7 +334,7 @@ fn an_unknown_order_fails_with_the_error_of_its_read() {
     // A read explains only one order.
     history.order(0, 2 * MS, OrderOutcome::Unknown, &[], false);
     let expected = OutcomeCounts { errors: 1, timed_out: 1, ..OutcomeCounts::default() };
-    assert_eq!(history.into_run().report.result.load.outcomes, Some(expected));
+    assert_eq!(history.into_run().report.result.load.outcomes, expected);
 }
 
 #[test]

@@ -23,7 +23,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 use super::history::{MS, terms};
 use super::plan::{End, Fault, Incident, KEYS_PER_TXN, Kind, Lease, Operation, Plan, plans, step_objective};
 use crate::deciding::build::build;
-use crate::deciding::spread::figure;
+use crate::deciding::result::RunResult;
 use crate::deciding::terms::Terms;
 use crate::measuring::figure::Measured;
 use crate::measuring::metrics::measure;
@@ -100,8 +100,6 @@ struct Naive<'history> {
     deliveries: Vec<(MemberIndex, Nanos, &'history WatchEvent)>,
     /// When each fault began and ended, and its recovery time.
     faults: BTreeMap<usize, (Span, Nanos)>,
-    /// Whether the figures come from a stored result. An objective must also hold with the sold-out responses.
-    is_stored: bool,
 }
 
 fn exactly(value: f64) -> Expected {
@@ -133,15 +131,7 @@ fn of_values(statistic: Statistic, values: impl Iterator<Item = f64>) -> Option<
 
 impl<'history> Naive<'history> {
     fn new(events: &'history [Event], load: Window) -> Self {
-        let mut naive = Self {
-            events,
-            load,
-            calls: Vec::new(),
-            timings: Vec::new(),
-            deliveries: Vec::new(),
-            faults: BTreeMap::new(),
-            is_stored: false,
-        };
+        let mut naive = Self { events, load, calls: Vec::new(), timings: Vec::new(), deliveries: Vec::new(), faults: BTreeMap::new() };
         for event in events {
             match event {
                 Event::Invoke(invoke) => naive.calls.push(Call { invoke, returned: None }),
@@ -238,6 +228,7 @@ impl<'history> Naive<'history> {
             Metric::SlowestMember { operation, clock, statistic } => {
                 highest((0..7).map(|member| self.latency(operation, clock, statistic, Some(MemberIndex(member)), window)))
             }
+            Metric::PurchasesPerSecond if self.count(|timing| timing.purpose == Purpose::Purchase && timing.order.is_some()) == 0 => None,
             Metric::PurchasesPerSecond => rate(&|timing| matches!(timing.order, Some(OrderOutcome::Sold { .. })).into()),
             Metric::OperationsPerSecond => rate(&|timing| (!Timed::All(timing.purpose).is_housekeeping()).into()),
             Metric::KeysPerSecond => {
@@ -299,7 +290,7 @@ impl<'history> Naive<'history> {
         let mut timings = self.timings.iter().filter(is_meant).filter(is_timed).filter(is_here);
         let took = |timing: &Timing<'_>| ms(timing.done - if clock == Clock::Response { timing.due } else { timing.sent });
         let value = of_values(statistic, timings.clone().filter(|timing| !timing.is_refusal()).map(took))?;
-        let value = if self.is_stored { value } else { value.max(of_values(statistic, timings.clone().map(took))?) };
+        let value = value.max(of_values(statistic, timings.clone().map(took))?);
         // Had the operations that were cut short taken longer, they might have been closer to the mean.
         let least = if statistic == Statistic::Stddev && timings.any(|timing| timing.fate != Fate::Succeeded) { 0.0 } else { value };
         Some([least, value]).filter(|_| operation != Timed::SoldPurchase || member.is_some() || self.timings.iter().any(is_sold))
@@ -547,14 +538,13 @@ fn every_metric_of_a_run_directory_equals_its_naive_definition() {
     let report = build(directory.path(), with_keys).unwrap();
     let load = report.statistics.timeline.load().unwrap();
     let naive = Naive::new(&events, load.clone());
-    let of_stored = Naive { is_stored: true, ..Naive::new(&events, load.clone()) };
+    let stored: RunResult = serde_json::from_str(&serde_json::to_string(&report.result).unwrap()).unwrap();
+    assert_eq!(stored.figures, report.result.figures);
     let mut objections = BTreeSet::new();
     for (metric, name) in Metric::all() {
-        // Objectives read the samples, and matrices and comparisons read the stored result.
-        let of_samples = measure(metric, &Period::Steady, &report.statistics, &report.result.latency);
-        for (naive, measured) in [(&naive, of_samples), (&of_stored, figure(metric, &report.result))] {
-            objections.extend(measured.as_ref().err().map(|reason| format!("{name} was not measured: {reason}")));
-            objections.extend(naive.objection(metric, &load, &measured));
+        match stored.figures.get(metric, &Period::Steady) {
+            Some(figure) => objections.extend(naive.objection(metric, &load, &Ok(figure.clone()))),
+            None => objections.extend([format!("{name} was not measured")]),
         }
     }
     assert!(objections.is_empty(), "{objections:#?}");

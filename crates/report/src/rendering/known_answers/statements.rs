@@ -16,7 +16,6 @@ use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey};
 
 use super::history::{History, MS, OPEN_LOOP, Run, failure, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
-use crate::deciding::spread::figures;
 use crate::deciding::statement::claims;
 use crate::deciding::statement::requests::Gap;
 use crate::measuring::attempts::AttemptsResult;
@@ -26,6 +25,7 @@ use crate::measuring::orders::OrderCounts;
 use crate::rendering::facts::Verbosity;
 use crate::rendering::matrix::MatrixRow;
 use crate::rendering::summary;
+use crate::testing::figures;
 
 const LENGTH_MS: u64 = 4_000;
 /// The operations of `kv` (three mixes), `kubernetes`, `api` and the shop (two mixes).
@@ -161,9 +161,9 @@ fn assert_statements_agree(run: &Run, mix: &[Purpose]) {
     let has_reads = mix.iter().any(|purpose| matches!(purpose, Purpose::Range | Purpose::Get | Purpose::Search));
     assert_eq!(run.report.statistics.reliance.has(Guarantee::LinearizableReads), has_reads, "{text}");
     assert!(availability.read_outage.is_some() || !has_reads, "{text}");
-    assert_eq!(text.contains("no request failed"), load.failed_operations == Some(0), "{text}");
-    assert_eq!(text.contains("most often with"), load.failed_operations > Some(1), "{text}");
-    assert_eq!(crate::deciding::statement::most_often(load).starts_with(", with "), load.failed_operations == Some(1), "{text}");
+    assert_eq!(text.contains("no request failed"), load.failed_operations == 0, "{text}");
+    assert_eq!(text.contains("most often with"), load.failed_operations > 1, "{text}");
+    assert_eq!(crate::deciding::statement::most_often(load).starts_with(", with "), load.failed_operations == 1, "{text}");
     assert_eq!(load.attempts.is_some(), mix.contains(&Purpose::Update) || mix.contains(&Purpose::Purchase), "{text}");
     let untested = result.coverage.summary().unwrap_or_default();
     let unused = untested.split('.').find(|sentence| sentence.contains("did not exercise")).unwrap_or_default();
@@ -207,15 +207,17 @@ fn statements_agree_and_less_evidence_never_meets_an_objective() {
 
 #[test]
 fn the_pauses_of_a_load_that_ticketcd_slowed_down_make_an_outage_an_upper_bound() {
-    let mut result = random_run(0, &[Purpose::Put], OPEN_LOOP, None, Loss::Nothing).report.result;
-    let shown = |result: &_| {
+    let shown = |for_leases| {
+        let mut history = History::lasting(1_000 * MS);
+        (0..100).for_each(|number| history.operation(Purpose::Put, [number * 10 * MS, (number * 10 + 1) * MS], Some(true)));
+        let impact = Impact { held_back: HeldBack { for_leases, ..HeldBack::default() }, ..Impact::default() };
+        history.events.push(Event::Impact(impact.into()));
+        let result = &history.into_run().report.result;
         let text = summary::render_with(result, Verbosity::Verbose, Screen::plain(400));
         assert!(text.contains("longest: writes"), "{text}");
         [!text.contains("outages may have been shorter"), figures(result).contains_key("outage.write.max")]
     };
-    assert_eq!(shown(&result), [true; 2]);
-    result.impact = Some(Impact { held_back: HeldBack { for_leases: 1, ..HeldBack::default() }, ..Impact::default() });
-    assert_eq!(shown(&result), [false; 2]);
+    assert_eq!([shown(0), shown(1)], [[true; 2], [false; 2]]);
 }
 
 #[test]

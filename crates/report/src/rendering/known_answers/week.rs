@@ -11,8 +11,8 @@ use ticketcd_history::run_info::MemberInfo;
 use ticketcd_history::{MemberIndex, Nanos};
 
 use super::history::{History, MS, OPEN_LOOP, timeout};
-use crate::deciding::spread::figures;
 use crate::rendering::summary;
+use crate::testing::figures;
 
 const SECOND: Nanos = 1_000 * MS;
 /// Every round has a fault from its 100th second to its 110th, a put that times out in it, and three puts that succeed.
@@ -80,7 +80,7 @@ fn week() -> History {
 fn the_report_of_a_week_is_exact_and_small_and_shows_what_drifted() {
     let run = week().into_run();
     let result = &run.report.result;
-    assert_eq!((result.load.offered, result.load.failed_operations, result.unexplained_failures()), (4 * ROUNDS - 1, Some(ROUNDS), 0));
+    assert_eq!((result.load.offered, result.load.failed_operations, result.unexplained_failures()), (4 * ROUNDS - 1, ROUNDS, 0));
     assert_eq!((result.series.len(), result.series.iter().map(|interval| interval.offered).sum()), (504, result.load.offered));
     assert_eq!((result.faults.len(), result.omitted.faults, result.leader_changes), (100, ROUNDS - 100, Some(503)));
     assert_eq!(figures(result)["recovery.max"], 9_000.0);

@@ -135,9 +135,8 @@ fn standing(metric: Metric, first: &[Row], second: &[Row]) -> (u8, bool) {
     let mut matrix = MatrixResult::new(String::new(), 1, 1, Vec::new());
     let blank = MatrixRow::new(&RunResult { stopped_early: true, ..RunResult::default() }, String::new());
     for (variant, &(rate, verdict)) in first.iter().map(|row| ("first", row)).chain(second.iter().map(|row| ("second", row))) {
-        // A search that held no rate has no capacity, and a run that its missed objective stopped has no figures at all.
-        let figures =
-            [(metric, rate), (Metric::ShedShare, 0.0)].into_iter().filter(|(metric, rate)| *metric != Metric::Capacity || *rate > 0.0);
+        // A run that its missed objective stopped has no figures at all.
+        let figures = [(metric, rate), (Metric::ShedShare, 0.0)].into_iter();
         let figures =
             figures.filter(|_| verdict != RunVerdict::ObjectiveMissed).map(|(metric, value)| (metric.to_string(), value)).collect();
         matrix.rows.push(MatrixRow { variant: variant.to_owned(), verdict, exit_code: verdict.exit_code(), figures, ..blank.clone() });

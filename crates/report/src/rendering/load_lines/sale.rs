@@ -22,7 +22,7 @@ pub(super) fn afterwards(result: &RunResult) -> Option<String> {
     let load = &result.load;
     let sale = load.sale?;
     let orders = load.order_counts().without(&sale.orders);
-    let failed = load.all_failed().saturating_sub(sale.counts.outcomes.failed());
+    let failed = load.failed_operations.saturating_sub(sale.counts.outcomes.failed());
     let other_failures = failed.saturating_sub(orders.all_failed());
     let shed = load.shed.saturating_sub(sale.counts.outcomes.shed);
     let mut parts = Vec::new();

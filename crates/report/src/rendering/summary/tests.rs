@@ -110,6 +110,13 @@ fn the_parts_of_the_orders_add_up_and_a_rejection_has_its_cause() {
         rejected: 46,
         unknown: 5,
         cancelled: 3,
+        order_outcomes: Some(crate::measuring::orders::OrderCounts {
+            sold: 100,
+            sold_out: 58,
+            declined: 6,
+            failed: 45,
+            ..Default::default()
+        }),
         rejected_by: vec![rejected(RejectionCause::Unavailable, 40), rejected(RejectionCause::NotPaid, 6)],
         warm_up: WarmUpResult { sold: 7, cancelled: 1 },
         began_seconds: 2.5,

@@ -174,7 +174,7 @@ fn failed_operations_are_judged_whatever_metric_is_named() {
             result.load.failed_share = Some(percent as f64 / 100.0);
             for second in &mut result.series {
                 second.achieved = 100 - percent;
-                second.failed = Some(percent);
+                second.outcomes = OutcomeCounts { succeeded: 100 - percent, errors: percent, ..OutcomeCounts::default() };
             }
         })
     };

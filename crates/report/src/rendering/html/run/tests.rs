@@ -25,10 +25,11 @@ fn result() -> RunResult {
     let series = (0..12)
         .map(|second| SecondResult {
             second,
+            length_seconds: 1.0,
             sold: if second == 5 { 0 } else { 900 },
             response_p99_ms: Some(if second == 5 { 2_000.0 } else { 6.0 }),
             response_at_least: Vec::from_iter((second == 5).then_some(Statistic::P99)),
-            failed: Some(if second == 5 { 364 } else { 0 }),
+            failed: if second == 5 { 364 } else { 0 },
             ..SecondResult::default()
         })
         .collect();
@@ -77,7 +78,7 @@ fn result() -> RunResult {
         began_seconds: 20.0,
         seconds: 12.0,
         achieved: 2_000,
-        failed_operations: Some(364),
+        failed_operations: 364,
         failed_share: Some(0.182),
         ..LoadResult::default()
     };
@@ -202,6 +203,7 @@ fn a_figure_that_violates_something_is_highlighted() {
         unit: Unit::Milliseconds,
         outcome: ObjectiveOutcome::Missed,
         sentence: String::new(),
+        sentence_without_caveat: None,
     };
     result.objectives = vec![missed("steady"), missed("during fault 1")];
     let parts = [
