@@ -16,7 +16,7 @@ pub(super) fn record(ending: &Ending, directory: &Path) {
 }
 
 pub(super) fn record_expectation(expected: &Expectation, result: &RunResult, directory: &Path) {
-    if let Some(ending) = Ending::of_expectation(expected, result) {
+    if let Some(ending) = Ending::of_expectation(expected, result.into()) {
         record(&ending, directory);
     }
 }

@@ -10,8 +10,8 @@ use ticketcd_history::names::FaultKind;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain;
+use ticketcd_report::fault_name;
 use ticketcd_report::numbers::{counted, list};
-use ticketcd_report::summary::fault_title;
 
 /// How long the line of a fault waits for the leader's successor. An election normally takes one or two seconds.
 const SUCCESSOR_WAIT: Nanos = 3_000_000_000;
@@ -162,7 +162,7 @@ fn describe_injection(planned: Option<&Planned>, members: &[MemberIndex], action
         // The first action of these two would read like a single kill or pause.
         let is_repeated = matches!(kind, FaultKind::CrashLoop | FaultKind::SlowCpu);
         if is_on_links || is_repeated || actions.is_empty() {
-            return fault_title(kind, target, members);
+            return fault_name(kind, target, members);
         }
     }
     let mut actions = actions.to_vec();

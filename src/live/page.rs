@@ -16,8 +16,8 @@ use ticketcd_history::fault::NoTarget;
 use ticketcd_history::quorum::QuorumRisk;
 use ticketcd_judge::explain::Explain;
 use ticketcd_load::table::Workload;
+use ticketcd_report::Facts;
 use ticketcd_report::summary::verdict_word;
-use ticketcd_report::{RunResult, headline};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, Intervention, Plan, Rejection};
@@ -189,15 +189,15 @@ impl Page {
     }
 
     /// Shows how the run ended. Another one may follow.
-    pub fn conclude(&self, result: &RunResult) {
-        let verdict = shown([verdict_word(result.verdict), &headline(result)]);
+    pub fn conclude(&self, facts: Facts<'_>) {
+        let verdict = shown([verdict_word(facts.judgement().verdict), &facts.conclusion().headline]);
         self.state.lock().verdict = Some(verdict);
     }
 
-    /// Shows a class what a run has found, and how that came about. The text of the result must be escaped.
-    pub fn explain_run(&self, result: &RunResult) {
-        let outcome = Outcome::of(result);
-        let race = Race::of(result, self.entrance.as_ref().map(|entrance| &entrance.classroom));
+    /// Shows a class what a run has found, and how that came about. The text of the facts must be escaped.
+    pub fn explain_run(&self, facts: Facts<'_>) {
+        let outcome = Outcome::of(facts);
+        let race = Race::of(facts, self.entrance.as_ref().map(|entrance| &entrance.classroom));
         let mut state = self.state.lock();
         state.outcome = Some(outcome);
         state.race = race;

@@ -290,7 +290,7 @@ async fn evaluate(recorded: Recorded, page: Option<Page>, is_quiet: bool) -> Res
     };
     let judged = while_checking(&path, is_quiet, blocking(judge)).await?;
     if let (Some(page), Ok(result)) = (&page, &judged) {
-        page.conclude(result);
+        page.conclude(result.into());
     }
     // The failure may well be that nothing can be written.
     let record_failure = |failure: &RunError| drop(ticketcd_report::ending::Ending::aborted(failure).record(&path));

@@ -160,7 +160,8 @@ fn whole_run() -> RunResult {
         without_sales_seconds: None,
         kind: "kill".into(),
         target: "leader".to_owned(),
-        aim: Some("leader m2".to_owned()),
+        name: "kill leader m2".to_owned(),
+        is_aimed_at_leader: true,
         members: vec!["m2".to_owned()],
         start_seconds: Some(3.0),
         end_seconds: Some(5.4),
@@ -228,6 +229,7 @@ fn summary_of_an_interrupted_run() {
     let fault = FaultResult {
         kind: "kill".into(),
         target: "leader".to_owned(),
+        name: "kill leader".to_owned(),
         trouble: Some("the run was interrupted before the fault could begin".to_owned()),
         ..FaultResult::default()
     };

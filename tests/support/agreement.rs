@@ -12,9 +12,8 @@ use ticketcd_history::reader::HistoryReader;
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::cause::Standing;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, RevenueRow, Verdict};
-use ticketcd_report::conclusion::conclusion;
 use ticketcd_report::numbers::{count, money};
-use ticketcd_report::{RunResult, RunVerdict, summary, waivers};
+use ticketcd_report::{Facts, RunResult, RunVerdict, summary, waivers};
 
 /// Reading a longer history again would slow the tests down.
 const RECOUNTED_BYTES_MAX: u64 = 1 << 20;
@@ -245,7 +244,7 @@ fn harm(result: &RunResult, text: &str) -> Rules {
         of_kinds.flat_map(|(finding, group)| figures(result, finding, group)).collect()
     };
     let are_true = |numbers: &[&str], kinds: &[&str]| true_figures(kinds).iter().any(|figure| numbers.contains(&figure.as_str()));
-    let headline = conclusion(result).headline;
+    let headline = Facts::from(result).conclusion().headline;
     let first = headline.split_inclusive(". ").next().unwrap_or_default();
     let numbers: Vec<&str> =
         first.split_whitespace().map(|word| word.trim_end_matches('.')).map(|word| if word == "once" { "1" } else { word }).collect();
@@ -283,7 +282,7 @@ fn harm(result: &RunResult, text: &str) -> Rules {
 }
 
 fn sentences(result: &RunResult, text: &str) -> Rules {
-    let (load, conclusion) = (&result.load, conclusion(result));
+    let (load, conclusion) = (&result.load, Facts::from(result).conclusion());
     let line = |label: &str| text.lines().find(|line| line.starts_with(&format!("  {label}  "))).unwrap_or_default();
     let has_own_cause =
         result.checks.iter().flat_map(|finding| &finding.anomalies).any(|group| group.standing == Some(Standing::Violation));

@@ -1,6 +1,6 @@
 //! What people and programs see of a run. Everything is derived from the run directory: once recorded, always reproducible.
 //!
-//! Every module uses only those before it in this list: numbers, table, measuring, deciding, rendering.
+//! Every module uses only those before it in this list: numbers, table, measuring, deciding, facts, rendering, writing.
 
 pub mod numbers;
 
@@ -10,7 +10,11 @@ mod measuring;
 
 mod deciding;
 
+mod facts;
+
 mod rendering;
+
+mod writing;
 
 #[cfg(test)]
 mod testing;
@@ -22,7 +26,7 @@ pub use measuring::{
     failure_causes, failures, figure, figures, growth, in_flight, latency, leadership, member_figures, member_outages, member_remarks,
     operations, orders, rate_search, resources, restores, rollback, sale, series, settling, statistics, steps, upgrade, windows,
 };
-pub use rendering::{canary, comparison, drawing, ending, export, index, matrix, matrix_page, summary, synthetic, verification_text};
+pub use rendering::{canary, comparison, drawing, ending, index, matrix, matrix_page, summary, synthetic, verification_text};
 // The module, and the function of the same name.
 pub use deciding::build;
 
@@ -30,7 +34,9 @@ pub use deciding::build::{Report, ReportError, build};
 pub use deciding::matrix::matrix_schema;
 pub use deciding::result::{RunResult, RunVerdict, result_schema, with_escaped_text};
 pub use deciding::stored::is_plain_name;
-pub use rendering::conclusion::{self, headline};
-pub use rendering::files::{PAGE, write};
+pub use facts::{Facts, conclusion};
+pub use measuring::fault_name::fault_name;
+pub use rendering::files::PAGE;
 pub use rendering::html::{STYLE, SaleChart};
 pub use rendering::summary::markdown;
+pub use writing::{export, write};

@@ -15,7 +15,7 @@ use ticketcd_history::names::CheckName;
 use ticketcd_report::coverage_points::CoveragePoint;
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
-use ticketcd_report::{PAGE, RunResult, RunVerdict, drawing, summary, with_escaped_text};
+use ticketcd_report::{Facts, PAGE, RunResult, RunVerdict, drawing, summary, with_escaped_text};
 
 use self::projector::Projector;
 use super::run_flags::{ClusterFlags, LiveFlags};
@@ -145,7 +145,7 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, projector: Opt
     };
     let result = for_class(&finished.result, scenario);
     if let Some(page) = page {
-        page.explain_run(&result);
+        page.explain_run(Facts::from(&result));
     }
     let check = match &expected {
         Expectation::Violation(check) => check.as_deref(),
@@ -155,7 +155,7 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, projector: Opt
     let difference = unmet(&expected, result.verdict, &result.checks);
     // A sale in which nothing happened would be drawn as its throughput, which is not what a lesson is about.
     if result.verdict != RunVerdict::Pass || !result.faults.is_empty() || !result.walkthroughs.is_empty() {
-        print(&drawing::draw(&finished.directory, &result, check, screen))?;
+        print(&drawing::draw(&finished.directory, Facts::from(&result), check, screen))?;
     }
     let last_line = summary::last_line(&result, &finished.directory, screen);
     // An early end can explain a missing violation, but not an unexpected one.

@@ -6,7 +6,7 @@ use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::terminal::{Screen, TITLE, note};
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
-use ticketcd_report::{RunResult, RunVerdict, summary};
+use ticketcd_report::{Facts, RunResult, RunVerdict, summary};
 
 use super::projector::{Projector, unless_interrupted};
 use super::{Args, CUT_SHORT, NOT_SHOWN, answer, expectation, explain, for_class, guess, load, question, warn};
@@ -65,7 +65,7 @@ pub(super) async fn teach(
             let options = RunOptions::new(scenario.clone(), args.seed, Some(directory.join(name)));
             let finished = run::run(RunOptions { page: page.cloned(), classroom: Some(classroom.clone()), ..options }).await?;
             let shown = for_class(&finished.result, scenario);
-            page.iter().for_each(|page| page.explain_run(&shown));
+            page.iter().for_each(|page| page.explain_run(Facts::from(&shown)));
             tell(&shown, &finished.directory, screen)?;
             last = finished.directory;
             if finished.result.interrupted {

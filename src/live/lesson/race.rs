@@ -2,16 +2,14 @@
 
 use serde::Serialize;
 use ticketcd_history::names::CheckName;
-use ticketcd_history::sources::Author;
 use ticketcd_judge::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
 use ticketcd_judge::core::verdict::SequenceStep;
 use ticketcd_judge::etcd::protocol::walkthrough::Subject;
 use ticketcd_judge::shop::ledger::DUPLICATE_ORDER;
-use ticketcd_report::conclusion::conclusion;
+use ticketcd_report::conclusion::Culprit;
 use ticketcd_report::numbers::count;
-use ticketcd_report::{RunResult, RunVerdict};
+use ticketcd_report::{Facts, RunVerdict};
 
-use super::outcome::blames_shop;
 use crate::classroom::Classroom;
 
 /// The steps of a violation or of a purchase, which the teacher reveals one by one.
@@ -36,21 +34,20 @@ struct Step {
 }
 
 impl Race {
-    /// With a classroom, the result has the buyers' names in place of their numbers.
-    pub(in crate::live) fn of(result: &RunResult, classroom: Option<&Classroom>) -> Option<Self> {
-        if result.verdict != RunVerdict::Violation {
-            let purchase = result.walkthroughs.iter().find(|walkthrough| walkthrough.subject == Subject::Purchase)?;
+    /// With a classroom, the facts have the buyers' names in place of their numbers.
+    pub(in crate::live) fn of(facts: Facts<'_>, classroom: Option<&Classroom>) -> Option<Self> {
+        if facts.judgement().verdict != RunVerdict::Violation {
+            let purchase = facts.walkthroughs().iter().find(|walkthrough| walkthrough.subject == Subject::Purchase)?;
             return Self::of_purchase(&purchase.steps);
         }
-        let conclusion = conclusion(result);
+        let conclusion = facts.conclusion();
         let table = conclusion.causes.first()?.example.table.as_ref().filter(|table| !table.state_heading.is_absent())?;
         let mut race = Self::of_table(table, classroom.is_some());
         if let (Some(classroom), StateHeading::OwnerOfSeat(seat)) = (classroom, &table.state_heading) {
             race.caption = seat_caption(*seat, classroom.buyers_of(*seat));
         }
         // The table has only the writes. A built-in strategy repeats one only if it has had no confirmation.
-        let is_resent =
-            conclusion.causes[0].group.is(&DUPLICATE_ORDER) && blames_shop(&conclusion) && result.sources().author == Author::Ticketcd;
+        let is_resent = conclusion.causes[0].group.is(&DUPLICATE_ORDER) && conclusion.culprit == Some(Culprit::Strategy);
         if let (true, [first, _]) = (is_resent, race.steps.as_mut_slice()) {
             first.action.push_str(", but gets no confirmation");
         }

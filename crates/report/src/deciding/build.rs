@@ -27,7 +27,7 @@ use self::measurements::Measurements;
 use self::reading::{Reading, Record};
 use self::run::Run;
 use crate::deciding::long_run;
-use crate::deciding::result::{MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION};
+use crate::deciding::result::{MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION, Subjects};
 use crate::deciding::terms::Terms;
 use crate::measuring::buyer_names::BuyerNames;
 use crate::measuring::figures::Figures;
@@ -91,7 +91,7 @@ fn build_report(run: Run<'_>) -> Result<Report, ReportError> {
 }
 
 fn assemble(run: Run<'_>, record: Record, measurements: Measurements, decision: Decision, buyer_names: BuyerNames) -> Report {
-    let notes = notes::notes(&run, &record, &measurements, &decision);
+    let (subjects_of_notes, notes) = notes::notes(&run, &record, &measurements, &decision).into_iter().unzip();
     let time_scale = run.amounts().time_scale;
     let statistics = measurements.statistics;
     let described = describe(run.info);
@@ -100,6 +100,7 @@ fn assemble(run: Run<'_>, record: Record, measurements: Measurements, decision: 
     let result = RunResult {
         verdict: decision.ruling.verdict,
         reasons: decision.ruling.reasons,
+        about: Subjects { reasons: decision.ruling.subjects, notes: subjects_of_notes },
         exit_code: decision.ruling.exit_code,
         interrupted: statistics.interrupted,
         stopped_early: decision.account.stopped_early,

@@ -16,7 +16,7 @@ use crate::deciding::blame::harm::Harms;
 use crate::deciding::expectation::Expectation;
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::program::ProgramResult;
-use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::result::{About, RunResult, RunVerdict};
 use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::Statement;
 use crate::deciding::statement::requests::Subject;
@@ -48,6 +48,8 @@ const EXIT_INTERRUPTED: u8 = 130;
 pub(crate) struct Ruling {
     pub(crate) verdict: RunVerdict,
     pub(crate) reasons: Vec<String>,
+    /// What each of the reasons is about.
+    pub(crate) subjects: Vec<About>,
     pub(crate) exit_code: u8,
 }
 
@@ -75,6 +77,7 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     let ruling = rule(RunFacts::from(&*result), statistics, conditions);
     result.verdict = ruling.verdict;
     result.reasons = ruling.reasons;
+    result.about.reasons = ruling.subjects;
     result.exit_code = ruling.exit_code;
 }
 
@@ -96,6 +99,7 @@ pub(crate) fn rule(facts: RunFacts<'_>, statistics: &Statistics, conditions: Con
     Ruling {
         verdict,
         reasons: reasons.iter().map(Statement::sentence).collect(),
+        subjects: reasons.iter().map(Statement::about).collect(),
         exit_code: if is_interrupted { EXIT_INTERRUPTED } else { verdict.exit_code() },
     }
 }

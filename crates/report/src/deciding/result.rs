@@ -64,6 +64,8 @@ pub struct RunResult {
     pub verdict: RunVerdict,
     /// Why, in sentences; empty for a pass.
     pub reasons: Vec<String>,
+    /// What each of the `reasons` and of the `notes` is about, so that a summary can leave out one that it says in another place.
+    pub about: Subjects,
     /// The process exit code of the run, `--expect` not considered: that of the verdict, or 130 if it was interrupted.
     pub exit_code: u8,
     /// Whether the run was interrupted by Ctrl-C, SIGTERM or SIGHUP.
@@ -222,6 +224,41 @@ pub struct RunResult {
     pub revenue: Vec<RevenueRow>,
     /// Remarks that change no verdict but that a reader should know.
     pub notes: Vec<String>,
+}
+
+/// What the sentences of a result are about. Each list has the order of its sentences.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Subjects {
+    pub reasons: Vec<About>,
+    pub notes: Vec<About>,
+}
+
+/// What a reason or a note is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum About {
+    /// It is the sentence of an objective.
+    Objective,
+    /// It quotes an objective that was missed in a run whose verdict is unknown.
+    MissedAnyway,
+    /// It quotes the `trouble` of the fault with this number.
+    FaultTrouble(usize),
+    /// It says that the load ended at the sell-out.
+    SellOut,
+    /// It gives the `time_scale`.
+    TimeScale,
+    /// Anything else.
+    Other,
+}
+
+impl Subjects {
+    pub(crate) fn of_reasons(&self) -> impl Iterator<Item = About> {
+        self.reasons.iter().copied().chain(std::iter::repeat(About::Other))
+    }
+
+    pub(crate) fn of_notes(&self) -> impl Iterator<Item = About> {
+        self.notes.iter().copied().chain(std::iter::repeat(About::Other))
+    }
 }
 
 /// How many of the later entries are missing from the lists of a long run.
@@ -438,7 +475,7 @@ pub fn with_escaped_text(result: &RunResult) -> RunResult {
     }
     // Escaping needs many times the memory of what it escapes, so the long lists go entry by entry.
     let mut rest = result.clone();
-    let mut escaped = RunResult {
+    RunResult {
         series: take_escaped(&mut rest.series),
         latency: take_escaped(&mut rest.latency),
         distributions: take_escaped(&mut rest.distributions),
@@ -449,10 +486,7 @@ pub fn with_escaped_text(result: &RunResult) -> RunResult {
         // This is not serialised, so escaping would lose it.
         reserves: result.reserves,
         ..escape(rest)
-    };
-    // An aim is not serialised, and has only ticketcd's own words.
-    escaped.faults.iter_mut().zip(&result.faults).for_each(|(escaped, exact)| escaped.aim.clone_from(&exact.aim));
-    escaped
+    }
 }
 
 /// The JSON Schema of `result.json`. The names of checks and of kinds of anomalies are those that the checks declare.

@@ -18,6 +18,24 @@ use crate::measuring::rollback::Rollback;
 use crate::measuring::statistics::LoadResult;
 use crate::measuring::windows::FaultResult;
 
+/// A way to count the revenue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RevenueSource {
+    Stock,
+    Records,
+    Receipts,
+}
+
+impl RevenueSource {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Stock => "stock counters",
+            Self::Records => "purchase records",
+            Self::Receipts => "receipts",
+        }
+    }
+}
+
 /// Each field means the same as in [`RunResult`].
 #[derive(Clone, Copy)]
 pub(crate) struct RunFacts<'run> {
@@ -61,21 +79,21 @@ impl<'run> RunFacts<'run> {
     }
 
     /// The revenue of all events in cents, according to each source that the run has.
-    pub(crate) fn revenue_by_source(&self) -> Vec<(&'static str, i128)> {
+    pub(crate) fn revenue_by_source(&self) -> Vec<(RevenueSource, i128)> {
         if self.revenue.is_empty() {
             return Vec::new();
         }
         let sum = |cents: fn(&RevenueRow) -> i128| self.revenue.iter().map(cents).sum::<i128>();
         let mut sources = Vec::new();
         if self.sources.has_stock {
-            sources.push(("stock counters", sum(|row| row.counters_cents.into())));
+            sources.push((RevenueSource::Stock, sum(|row| row.counters_cents.into())));
         }
-        sources.push(("purchase records", sum(|row| row.records_cents.into())));
+        sources.push((RevenueSource::Records, sum(|row| row.records_cents.into())));
         // The sum of the receipts includes the purchases that have no receipt, which only a conclusive check can account for.
         let is_conclusive = self.finding(&revenue::CHECK).is_none_or(|finding| finding.verdict != Verdict::Unknown);
         let has_only_accepted = self.load.accepted() > 0 && self.load.sold == 0;
         if self.sources.has_receipts && is_conclusive && !has_only_accepted {
-            sources.push(("receipts", sum(receipts_cents)));
+            sources.push((RevenueSource::Receipts, sum(receipts_cents)));
         }
         sources
     }

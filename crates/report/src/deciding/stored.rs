@@ -4,7 +4,7 @@ use std::path::Path;
 
 use ticketcd_history::run_file;
 
-use crate::deciding::matrix::{MATRIX, MatrixResult};
+use crate::deciding::matrix::{MATRIX, MatrixResult, MatrixRow};
 use crate::deciding::result::RunResult;
 
 /// Largest file of a run or a matrix that is read, bytes.
@@ -18,6 +18,11 @@ pub fn read_matrix(directory: &Path) -> Option<MatrixResult> {
 /// The result of the run in a directory; `None` when there is none that can be read.
 pub fn read_result(directory: &Path) -> Option<RunResult> {
     read(directory, "result.json")
+}
+
+/// The result of a run of the matrix in this directory. A matrix of someone else may name any directory.
+pub(crate) fn read_row(row: &MatrixRow, directory: &Path) -> Option<RunResult> {
+    is_plain_name(&row.directory).then(|| read_result(&directory.join(&row.directory)))?
 }
 
 fn read<Content: serde::de::DeserializeOwned>(directory: &Path, name: &str) -> Option<Content> {

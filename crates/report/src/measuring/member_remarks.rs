@@ -57,14 +57,10 @@ pub enum RemarkKind {
     SlowResponses,
     /// The p99 of WAL fsyncs or backend commits was above what etcd recommends.
     DiskAboveAdvice,
-    /// The p99 of WAL fsyncs lies in the bucket that contains etcd's recommendation. Only results of earlier builds have it.
-    DiskNearAdvice,
     /// A single WAL fsync took longer than a second, which a percentile hides.
     DiskStall,
     /// The database was still growing at the end.
     DatabaseGrowth,
-    /// Memory was still growing at the end. Only results of earlier builds have it.
-    MemoryGrowth,
 }
 
 /// A remark, with the figures that it rests on.

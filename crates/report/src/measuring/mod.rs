@@ -36,6 +36,7 @@ pub mod environment_failures;
 pub mod failure_causes;
 pub mod failures;
 pub mod fault_kinds;
+pub mod fault_name;
 pub mod figure;
 pub mod figures;
 pub mod growth;

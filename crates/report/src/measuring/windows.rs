@@ -18,6 +18,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
 
 use crate::measuring::availability::{AvailabilityResult, Outage};
+use crate::measuring::fault_name::fault_name;
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
 use crate::measuring::recovery::Recovery;
@@ -38,9 +39,11 @@ pub struct FaultResult {
     pub kind: FaultKind,
     /// Its target as the scenario names it.
     pub target: String,
-    /// Its target together with the members that it turned out to be: `leader m2`. A stored result has only the two parts.
-    #[serde(skip)]
-    pub aim: Option<String>,
+    /// Its kind and its target, with the members that the target turned out to be: `kill leader m2`.
+    pub name: String,
+    /// Whether its target was the leader, whichever member that was.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_aimed_at_leader: bool,
     /// The members it hit.
     pub members: Vec<String>,
     /// The instances of a program that it hit.
@@ -109,48 +112,23 @@ pub struct FaultResult {
 impl FaultResult {
     /// What a step achieved, and what keeps a fault from showing what it was meant to.
     pub(crate) fn remarks(&self) -> impl Iterator<Item = &str> {
-        let idle = (self.requests_met == Some(0) && self.instances.is_empty() && self.step.is_none())
-            .then_some("it met no request, so only the recovery from it was tested");
-        self.step
-            .iter()
-            .map(|step| step.summary.as_str())
-            .filter(|summary| !summary.is_empty())
-            .chain(self.sale_point.as_deref())
-            .chain(self.stall.as_deref())
-            .chain(self.trouble.as_deref())
-            .chain(self.untested.as_deref().or(idle))
+        [self.step_summary(), self.sale_point.as_deref(), self.stall.as_deref(), self.trouble.as_deref(), self.why_untested()]
+            .into_iter()
+            .flatten()
+    }
+
+    pub(crate) fn step_summary(&self) -> Option<&str> {
+        self.step.as_ref().map(|step| step.summary.as_str()).filter(|summary| !summary.is_empty())
+    }
+
+    pub(crate) fn why_untested(&self) -> Option<&str> {
+        let is_idle = self.requests_met == Some(0) && self.instances.is_empty() && self.step.is_none();
+        self.untested.as_deref().or(is_idle.then_some("it met no request, so only the recovery from it was tested"))
     }
 
     /// The longest time without a leader that this fault caused, if it caused any.
     pub fn without_leader(&self) -> Option<Outage> {
         self.availability.as_ref()?.without_leader()
-    }
-}
-
-/// A target with the members that it turned out to be, unless that is obvious: `leader m2`, `m1`, `majority (m1, m3)`, `all`.
-pub(crate) fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
-    use FaultTarget::{Between, Buyers, ClientsOf, Instances, Isolate, Members, OneWay, PeersOf, Split, Survivor};
-    // A partition of one target can only isolate it.
-    let mut target = if let Isolate(role) = target { Members(*role) } else { target.clone() };
-    if let (Members(role @ TargetRole::Any) | PeersOf(role @ TargetRole::Any) | ClientsOf(role @ TargetRole::Any), [only]) =
-        (&mut target, members)
-    {
-        *role = TargetRole::Member(*only);
-    }
-    let roles = match &target {
-        ClientsOf(TargetRole::All) => return "on all client links".to_owned(),
-        PeersOf(TargetRole::All) => return "on all peer links".to_owned(),
-        // A forced new cluster affects every member, and its target is the one that survives.
-        Survivor(_) | Instances(_) | Buyers => return target.in_words(),
-        Members(role) | Isolate(role) | PeersOf(role) | ClientsOf(role) => vec![*role],
-        OneWay { from: one, to: other } | Between { one, other } => vec![*one, *other],
-        Split(groups) => groups.concat(),
-    };
-    let is_obvious = roles.last() == Some(&TargetRole::All) || members.iter().all(|member| roles.iter().any(|role| role.names(*member)));
-    match members {
-        _ if is_obvious => target.in_words(),
-        [only] => format!("{} {}", target.in_words(), only.name()),
-        _ => format!("{} ({})", target.in_words(), members.iter().map(|member| member.name()).join(", ")),
     }
 }
 
@@ -514,7 +492,8 @@ impl FaultHistory {
             FaultStage::Planned { kind, target, miss, .. } => {
                 self.miss = *miss;
                 described.kind.clone_from(kind);
-                (described.target, described.aim) = (target.in_words(), Some(aim(target, &[])));
+                described.target = target.in_words();
+                described.name = fault_name(kind, target, &[]);
                 self.target = Some(target.clone());
             }
             FaultStage::NotInjected(reason) => {
@@ -536,7 +515,11 @@ impl FaultHistory {
                 self.members.clone_from(members);
                 self.actions.extend_from_slice(actions);
                 described.members = members.iter().map(|member| member.name()).collect();
-                described.aim = self.target.as_ref().map(|target| aim(target, members));
+                if let Some(target) = &self.target {
+                    described.name = fault_name(&described.kind, target, members);
+                    described.is_aimed_at_leader =
+                        matches!(target, FaultTarget::Members(TargetRole::Leader) | FaultTarget::Isolate(TargetRole::Leader));
+                }
                 described.instances = actions.iter().filter_map(FaultAction::instance).map(Instance::name).collect();
                 described.what_happened = explain::applied(actions, members, *leader);
                 add_event(&described.what_happened);

@@ -6,9 +6,9 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::Nanos;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
 
-use crate::deciding::result::RunResult;
+use crate::facts::Facts;
+use crate::facts::timeline::Series;
 use crate::numbers::{count, milliseconds};
-use crate::rendering::conclusion::conclusion;
 use crate::rendering::sequence::{caption, diagram};
 use crate::rendering::surroundings::{CallEnd, CallFact, CallKind, Surroundings, Swimlane, gather};
 
@@ -21,19 +21,19 @@ const SWIMLANES_MAX: usize = 5;
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// Draws the requests of the violation's cause or of an anomaly of this check, else the first walkthrough, else the sales of each second.
-pub fn draw(directory: &Path, result: &RunResult, check: Option<&str>, screen: Screen) -> String {
+pub fn draw(directory: &Path, facts: Facts<'_>, check: Option<&str>, screen: Screen) -> String {
     // A record that cannot be read again has no drawing.
-    let around = gather(directory, &result.checks).unwrap_or_default();
+    let around = gather(directory, facts.findings()).unwrap_or_default();
     let drawable = || around.iter().filter(|around| around.calls.len() > 1);
     // The drawing shows the same buyers as the table above it.
-    let causes = conclusion(result).causes;
+    let causes = facts.conclusion().causes;
     let is_cause =
         |around: &&Surroundings| causes.iter().any(|cause| cause.finding.name == around.check && cause.group.kind == around.kind);
     let meant = drawable().find(is_cause).or_else(|| drawable().find(|around| check == Some(&around.check)));
-    match (meant, result.walkthroughs.first()) {
+    match (meant, facts.walkthroughs().first()) {
         (Some(around), _) => swimlanes(around, screen),
         (None, Some(walkthrough)) => sequence(walkthrough, screen),
-        (None, None) => sales(result, screen),
+        (None, None) => sales(facts, screen),
     }
 }
 
@@ -71,8 +71,8 @@ fn swimlanes(around: &Surroundings, screen: Screen) -> String {
 }
 
 /// A bar for each second, and below it the seconds in which a fault was in force.
-fn sales(result: &RunResult, screen: Screen) -> String {
-    let seconds = &result.series;
+fn sales(facts: Facts<'_>, screen: Screen) -> String {
+    let Series { intervals: seconds, from_seconds, .. } = facts.series();
     let most = seconds.iter().map(|second| second.sold).max().unwrap_or(0);
     if most == 0 {
         return String::new();
@@ -80,9 +80,11 @@ fn sales(result: &RunResult, screen: Screen) -> String {
     let shown = seconds.len().min(screen.columns().saturating_sub(4) / 2);
     let height = |sold: u64| (sold * 8).div_ceil(most) as usize;
     let bars: String = seconds.iter().take(shown).flat_map(|second| [BARS.get(height(second.sold)).copied().unwrap_or(' '); 2]).collect();
+    let faults = facts.faults().all;
     let is_broken = |second: u64| {
-        let within = |from: f64, until: f64| from < (second + 1) as f64 && until > second as f64;
-        result.faults.iter().any(|fault| fault.start_seconds.is_some_and(|from| within(from, fault.end_seconds.unwrap_or(f64::MAX))))
+        let began = from_seconds + second as f64;
+        let within = |from: f64, until: f64| from < began + 1.0 && until > began;
+        faults.iter().any(|fault| fault.start_seconds.is_some_and(|from| within(from, fault.end_seconds.unwrap_or(f64::MAX))))
     };
     let faults: String = seconds.iter().take(shown).map(|second| if is_broken(second.second) { "××" } else { "  " }).collect();
     let legend =

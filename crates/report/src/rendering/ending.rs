@@ -8,7 +8,8 @@ use ticketcd_history::secrets;
 
 use crate::deciding::decide::unmet;
 use crate::deciding::expectation::Expectation;
-use crate::deciding::result::RunResult;
+use crate::deciding::result::RunVerdict;
+use crate::facts::Facts;
 use crate::rendering::document::{self, Block};
 use crate::rendering::junit;
 use crate::table::{BAD, DOUBTFUL, GOOD};
@@ -47,10 +48,11 @@ impl CommandOutcome {
 
 impl Ending {
     /// The ending of a command that expects this verdict of a run. `None` if it expected a pass and got one, which needs no explanation.
-    pub fn of_expectation(expected: &Expectation, result: &RunResult) -> Option<Self> {
-        match unmet(expected, result.verdict, &result.checks) {
+    pub fn of_expectation(expected: &Expectation, facts: Facts<'_>) -> Option<Self> {
+        let judgement = facts.judgement();
+        match unmet(expected, judgement.verdict, facts.findings()) {
             Some(difference) => Some(Self { outcome: CommandOutcome::Failed, reasons: vec![difference] }),
-            None if result.exit_code == 0 => None,
+            None if judgement.verdict == RunVerdict::Pass && !judgement.is_interrupted() => None,
             None => Some(Self::as_expected(expected)),
         }
     }

@@ -9,19 +9,20 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use ticketcd_base::printable;
 use ticketcd_base::terminal::Screen;
-use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::program::{NotCheckedCause, WARNINGS};
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::program::ProgramResult;
-use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::waivers::{is_waived, waived_issues};
-use crate::rendering::conclusion::{conclusion, finding_in_words, interruption, kind_in_words};
-use crate::rendering::facts::{Verbosity, explanations};
+use crate::deciding::result::RunVerdict;
+use crate::facts::Facts;
+use crate::facts::checks::{Check, Warning};
+use crate::facts::conclusion::kind_in_words;
+use crate::rendering::findings::{Verbosity, explanations};
 use crate::rendering::program;
 use crate::rendering::summary::{brief, verdict_word};
 
-pub(super) fn xml(suites: impl IntoIterator<Item = TestSuite>) -> String {
+pub(crate) fn xml(suites: impl IntoIterator<Item = TestSuite>) -> String {
     let mut report = Report::new("ticketcd");
     let text = report.add_test_suites(suites).to_string().expect("writing strings to memory cannot fail");
     // The schema that CI systems validate against (JUnit 10) does not allow this attribute on the outermost element.
@@ -79,36 +80,37 @@ pub(super) fn suite_of_missing_run(name: &str) -> TestSuite {
     suite(name, [case("run", name, error("not_run", "the suite ended before this run"))])
 }
 
-pub(super) fn suite_of_run(name: &str, result: &RunResult) -> TestSuite {
-    let mut suite = suite(name, [run(result)]);
-    suite.add_test_cases(result.checks.iter().map(|finding| check(finding, result)));
-    for check in &result.coverage.not_checked {
+pub(crate) fn suite_of_run(name: &str, facts: Facts<'_>) -> TestSuite {
+    let mut suite = suite(name, [run(facts)]);
+    suite.add_test_cases(facts.checks().iter().map(|ran| check(ran, facts)));
+    for check in facts.not_checked() {
         suite.add_test_case(case("check", &check.name, skipped(&format!("not checked: {}", check.reason))));
     }
-    suite.add_test_cases(result.objectives.iter().map(objective).chain(result.program.iter().flat_map(of_program)));
+    suite.add_test_cases(facts.objectives().iter().map(objective));
+    suite.add_test_cases(facts.program().into_iter().flat_map(|program| of_program(program, &facts.warnings())));
+    let setup = facts.setup();
     suite.add_properties([
-        ("seed", result.seed.to_string().as_str()),
-        ("strategy", result.strategy.as_str()),
-        ("etcd", &result.etcd_version),
-        ("members", &result.members.len().to_string()),
-        ("ticketcd", &result.tool_version),
-        ("scenario_sha256", &result.scenario_sha256),
+        ("seed", setup.seed.to_string().as_str()),
+        ("strategy", setup.strategy.as_str()),
+        ("etcd", setup.etcd_version),
+        ("members", &setup.members.len().to_string()),
+        ("ticketcd", setup.tool_version),
+        ("scenario_sha256", setup.scenario_sha256),
     ]);
+    let judgement = facts.judgement();
     // A waived bug, for example, can leave checks without evidence in a run that passes.
-    if result.verdict == RunVerdict::Pass && !result.interrupted { excused(suite, "does not affect the verdict") } else { suite }
+    if judgement.verdict == RunVerdict::Pass && !judgement.is_interrupted() { excused(suite, "does not affect the verdict") } else { suite }
 }
 
-fn check(finding: &Finding, result: &RunResult) -> TestCase {
-    let status = match finding.verdict {
-        Verdict::Pass => TestCaseStatus::success(),
-        Verdict::Unknown => error("unknown", finding.reason.as_deref().unwrap_or_default()),
-        Verdict::Violation if is_waived(&result.known, finding) => {
-            with_text(skipped(&format!("waived as {}", waived_issues(&result.known, finding).join(", "))), "")
-        }
-        Verdict::Violation => {
+fn check(Check { finding, waived_as, .. }: &Check<'_>, facts: Facts<'_>) -> TestCase {
+    let status = match (finding.verdict, waived_as) {
+        (Verdict::Pass, _) => TestCaseStatus::success(),
+        (Verdict::Unknown, _) => error("unknown", finding.reason.as_deref().unwrap_or_default()),
+        (Verdict::Violation, Some(bugs)) => with_text(skipped(&format!("waived as {bugs}")), ""),
+        (Verdict::Violation, None) => {
             // Each sentence on a line of its own, however long.
             let text = explanations(std::slice::from_ref(finding), Verbosity::Verbose, Screen::plain(usize::MAX));
-            with_text(failure("violation", &finding_in_words(result, finding)), &text)
+            with_text(failure("violation", &facts.finding_in_words(finding)), &text)
         }
     };
     case("check", &finding.name, status)
@@ -116,24 +118,24 @@ fn check(finding: &Finding, result: &RunResult) -> TestCase {
 
 /// A case for the exit of a user's program, and one for each kind of warning. Unless warnings fail the run, a kind that was found or
 /// not checked is skipped.
-fn of_program(result: &ProgramResult) -> Vec<TestCase> {
-    let exit = match &result.exit {
-        Some(exit) if exit.failed => failure("program_failed", &result.exit_in_words()),
+fn of_program(ended: &ProgramResult, warnings: &[Warning<'_>]) -> Vec<TestCase> {
+    let exit = match &ended.exit {
+        Some(exit) if exit.failed => failure("program_failed", &ended.exit_in_words()),
         Some(_) => TestCaseStatus::success(),
-        None => error("unknown", &result.exit_in_words()),
+        None => error("unknown", &ended.exit_in_words()),
     };
     let mut cases = vec![case("program", "exit", exit)];
     let unchecked = |name: &str| {
-        let not_checked = result.not_checked.iter().find(|kind| kind.warning == name)?;
-        let prevents_pass = result.fails_on_warnings && not_checked.cause == NotCheckedCause::MissingEvidence;
+        let not_checked = ended.not_checked.iter().find(|kind| kind.warning == name)?;
+        let prevents_pass = ended.fails_on_warnings && not_checked.cause == NotCheckedCause::MissingEvidence;
         let why = program::why_not_checked(not_checked);
         Some(if prevents_pass { error("unknown", &why) } else { skipped(&why) })
     };
     for kind in WARNINGS {
-        let found = result.warnings.iter().find(|group| group.kind == kind.name).map(|group| {
-            let message = kind_in_words(kind.meaning, group);
-            let status = if result.fails_on_warnings { failure("warning", &message) } else { skipped(&message) };
-            with_text(status, &program::explain(group, Verbosity::Verbose, Screen::plain(usize::MAX)))
+        let found = warnings.iter().find(|warning| warning.group.is(kind)).map(|warning| {
+            let message = kind_in_words(kind.meaning, warning.group);
+            let status = if ended.fails_on_warnings { failure("warning", &message) } else { skipped(&message) };
+            with_text(status, &program::explain(warning, Verbosity::Verbose, Screen::plain(usize::MAX)))
         });
         cases.push(case("warning", kind.name, found.or_else(|| unchecked(kind.name)).unwrap_or_else(TestCaseStatus::success)));
     }
@@ -149,19 +151,21 @@ fn objective(objective: &ObjectiveResult) -> TestCase {
     case("objective", &format!("{} ({})", objective.metric, objective.phase), status)
 }
 
-fn run(result: &RunResult) -> TestCase {
-    let reason = result.reasons.first().cloned().unwrap_or_else(|| conclusion(result).headline);
-    let kind = verdict_word(result.verdict).replace(' ', "_");
-    let status = match result.verdict {
+fn run(facts: Facts<'_>) -> TestCase {
+    let judgement = facts.judgement();
+    let scenario = facts.setup().scenario;
+    let reason = judgement.first_reason.map_or_else(|| facts.conclusion().headline, str::to_owned);
+    let kind = verdict_word(judgement.verdict).replace(' ', "_");
+    let status = match judgement.verdict {
         // As in the exit code, only a violation outweighs an interruption.
         RunVerdict::Violation => failure(&kind, &reason),
-        _ if result.interrupted => error("interrupted", &interruption(result).unwrap_or_default()),
-        RunVerdict::Pass => return case("run", &result.scenario, TestCaseStatus::success()),
+        _ if judgement.is_interrupted() => error("interrupted", &facts.interruption().unwrap_or_default()),
+        RunVerdict::Pass => return case("run", scenario, TestCaseStatus::success()),
         RunVerdict::ObjectiveMissed | RunVerdict::ProgramFailed => failure(&kind, &reason),
         RunVerdict::Unknown | RunVerdict::Invalid => error(&kind, &reason),
     };
     // A test page may be all that somebody reads, so it gets the summary, with each sentence on a line of its own.
-    case("run", &result.scenario, with_text(status, &brief(result, Screen::plain(usize::MAX))))
+    case("run", scenario, with_text(status, &brief(facts, Screen::plain(usize::MAX))))
 }
 
 #[cfg(test)]
@@ -171,7 +175,7 @@ mod tests {
 
     use super::*;
     use crate::deciding::build::describe;
-    use crate::deciding::result::with_escaped_text;
+    use crate::deciding::result::{RunResult, with_escaped_text};
 
     fn finding(name: &str, verdict: Verdict) -> Finding {
         let reason = (verdict == Verdict::Unknown).then(|| "Nothing was \u{1b}[31mseen\u{1b}[0m.".to_owned());
@@ -184,7 +188,7 @@ mod tests {
             let checks = checks.iter().map(|(name, verdict)| finding(name, *verdict)).collect();
             let (scenario, reasons) = ("flash-sale".to_owned(), vec!["not one operation was made <&>\"\u{ffff}".to_owned()]);
             let result = with_escaped_text(&RunResult { checks, verdict, reasons, scenario, ..describe(RunInfo::default()) });
-            let text = xml([suite_of_run(&result.scenario, &result)]);
+            let text = xml([suite_of_run(&result.scenario, Facts::from(&result))]);
             // The schema that CI systems validate against (JUnit 10) has the number of skipped test cases on each suite only.
             let outermost = text.lines().find(|line| line.starts_with("<testsuites ")).unwrap();
             assert!(!outermost.contains("skipped") && text.contains("<testsuite name=\"flash-sale\""), "{text}");
@@ -211,7 +215,7 @@ mod tests {
             TestCaseStatus::NonSuccess { message, .. } => message.map(|message| message.to_string()),
             _ => None,
         };
-        suite_of_run("run", result).test_cases.into_iter().filter_map(message).collect()
+        suite_of_run("run", Facts::from(result)).test_cases.into_iter().filter_map(message).collect()
     }
 
     #[test]
@@ -236,7 +240,7 @@ mod tests {
         let mut result = RunResult { verdict: RunVerdict::Pass, ..describe(RunInfo::default()) };
         let (name, reason) = ("alarms".to_owned(), "no alarm was raised".to_owned());
         result.coverage.not_checked.push(ticketcd_judge::not_checked::NotChecked { name, reason });
-        let text = xml([suite_of_run(&result.scenario, &result)]);
+        let text = xml([suite_of_run(&result.scenario, Facts::from(&result))]);
         assert!(text.contains("skipped=\"1\" errors=\"0\"") && text.contains("not checked: no alarm was raised"), "{text}");
     }
 }

@@ -11,9 +11,10 @@ use crate::deciding::build::ReportError;
 use crate::deciding::comparison::side::read_latencies;
 use crate::deciding::matrix::INTERRUPTED;
 use crate::deciding::matrix::variants::{Variant, variants};
-use crate::deciding::result::{RunResult, RunVerdict, with_escaped_text};
-use crate::deciding::stored::{is_plain_name, read_matrix, read_result};
+use crate::deciding::result::RunVerdict;
+use crate::deciding::stored::{read_matrix, read_row};
 use crate::deciding::verification::Verification;
+use crate::facts::StoredRun;
 use crate::numbers::counted;
 use crate::rendering::comparison::{Page, charts, run_table};
 use crate::rendering::document::{self, Format};
@@ -50,7 +51,7 @@ pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
     }
     // Earlier versions did not keep everything in a row that the answer depends on.
     for row in matrix.rows.iter_mut().filter(|row| row.limited_by.is_none()) {
-        let Some(result) = result_of(row, directory) else { continue };
+        let Some(result) = read_row(row, directory) else { continue };
         *row = MatrixRow { variant: row.variant.clone(), settings: row.settings.clone(), ..MatrixRow::new(&result, row.directory.clone()) };
     }
     let summary = document::markdown(blocks(&matrix, Format::Markdown, Screen::none()));
@@ -59,11 +60,12 @@ pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
 }
 
 fn page(directory: &Path, matrix: &MatrixResult) -> Page {
-    let read = |row: &&MatrixRow| Some((result_of(row, directory)?, read_latencies(&directory.join(&row.directory))));
+    let read = |row: &&MatrixRow| Some((run_of(row, directory)?, read_latencies(&directory.join(&row.directory))));
     let line = |variant: &Variant| (variant.label(), variant.runs.iter().filter_map(read).take(DRAWN_RUNS_MAX).collect::<Vec<_>>());
     let variants = variants(matrix);
     let drawn: Vec<_> = variants.iter().map(line).filter(|(_, runs)| !runs.is_empty()).take(CLASSES.len()).collect();
-    let lines: Vec<_> = drawn.iter().map(|(name, runs)| (name.clone(), runs.iter().map(|run| (&run.0, &run.1)).collect())).collect();
+    let lines: Vec<_> =
+        drawn.iter().map(|(name, runs)| (name.clone(), runs.iter().map(|run| (run.0.facts().series(), &run.1)).collect())).collect();
     let mean = (matrix.repetitions > 1).then(|| format!("Each line is the mean of up to {DRAWN_RUNS_MAX} runs. "));
     let left_out = (variants.len() > CLASSES.len()).then(|| format!("The first {} variants are drawn.", CLASSES.len()));
     Page {
@@ -76,15 +78,14 @@ fn page(directory: &Path, matrix: &MatrixResult) -> Page {
     }
 }
 
-/// A matrix of someone else may name any directory.
-fn result_of(row: &MatrixRow, directory: &Path) -> Option<RunResult> {
-    is_plain_name(&row.directory).then(|| read_result(&directory.join(&row.directory)))?
+fn run_of(row: &MatrixRow, directory: &Path) -> Option<StoredRun> {
+    read_row(row, directory).map(StoredRun::new)
 }
 
 /// A suite for each run that was planned.
-pub(super) fn junit_suites(directory: &Path, matrix: &MatrixResult) -> Vec<TestSuite> {
-    let made = matrix.rows.iter().map(|row| match result_of(row, directory) {
-        Some(result) => junit::suite_of_run(&row.directory, &with_escaped_text(&result)),
+pub(crate) fn junit_suites(directory: &Path, matrix: &MatrixResult) -> Vec<TestSuite> {
+    let made = matrix.rows.iter().map(|row| match run_of(row, directory) {
+        Some(run) => junit::suite_of_run(&row.directory, run.facts()),
         None => junit::suite_of_missing_run(&row.directory),
     });
     made.chain(matrix.not_run.iter().map(|name| junit::suite_of_missing_run(name))).collect()
@@ -123,13 +124,14 @@ mod tests {
 
     use super::*;
     use crate::deciding::build::describe;
+    use crate::deciding::result::RunResult;
     use crate::measuring::series::SecondResult;
 
     #[test]
     fn a_matrix_has_a_row_and_a_curve_for_each_run_and_leads_to_no_other_directory() {
         let directory = tempfile::tempdir().unwrap();
         let run = |strategy: &str, sold: u64| {
-            let series = (0..3).map(|second| SecondResult { second, sold, ..SecondResult::default() }).collect();
+            let series = (0..3).map(|second| SecondResult { second, length_seconds: 1.0, sold, ..SecondResult::default() }).collect();
             RunResult { strategy: strategy.into(), series, ..describe(RunInfo::default()) }
         };
         let mut rows = Vec::new();

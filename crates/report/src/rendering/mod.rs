@@ -1,20 +1,19 @@
-//! What people and programs see: the terminal, pages, Markdown, JUnit and exports, of one run and of several.
+//! What people and programs see: the terminal, pages, Markdown and JUnit, of one run and of several. This code only chooses and
+//! words [`crate::facts`], and never sees a result.
 
 pub(crate) mod anomaly_table;
 pub mod canary;
 pub mod comparison;
-pub mod conclusion;
 pub(crate) mod document;
 pub mod drawing;
 pub mod ending;
-mod ending_files;
 pub(crate) mod evidence_phrases;
-pub mod export;
-pub(crate) mod facts;
 pub(crate) mod fault_table;
 pub(crate) mod files;
+pub(crate) mod findings;
 pub(crate) mod html;
 mod impact;
+mod incidents;
 pub mod index;
 pub(crate) mod junit;
 #[cfg(test)]
@@ -30,4 +29,5 @@ pub(crate) mod sequence;
 pub mod summary;
 pub(crate) mod surroundings;
 pub mod synthetic;
+mod tickets;
 pub mod verification_text;

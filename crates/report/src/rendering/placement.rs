@@ -1,11 +1,12 @@
 //! Where the load and the members ran, where that is more than one process on one machine: drivers and pods.
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::run_info::{Detours, PodInfo};
 
-use crate::deciding::result::RunResult;
 use crate::deciding::statement::objectives::interrupted;
+use crate::facts::Facts;
+use crate::facts::setup::Setup;
+use crate::measuring::connections::ConnectionsResult;
 use crate::measuring::drivers::DriverResult;
 use crate::numbers::{count, counted, list, milliseconds, percent};
 
@@ -17,8 +18,8 @@ const INTERRUPTIONS_MAX: usize = 3;
 const NODES_MAX: usize = 3;
 
 /// Labels, and the parts of what stands behind each.
-pub(crate) fn lines(result: &RunResult) -> [(&'static str, Vec<String>); 2] {
-    [("Drivers", drivers(&result.drivers)), ("Nodes", nodes(&result.pods))]
+pub(crate) fn lines(setup: &Setup<'_>) -> [(&'static str, Vec<String>); 2] {
+    [("Drivers", drivers(setup.drivers)), ("Nodes", nodes(setup.pods))]
 }
 
 fn drivers(drivers: &[DriverResult]) -> Vec<String> {
@@ -37,14 +38,10 @@ fn driver(driver: &DriverResult) -> String {
 }
 
 /// How far the drivers' clocks limit what the checks can detect, and which figures they distort.
-pub(crate) fn clocks(result: &RunResult) -> Option<String> {
-    let drivers = &result.drivers;
-    let offset = drivers.iter().filter_map(|driver| driver.clock_offset_ms).map(f64::abs).reduce(f64::max)?;
-    let error = drivers.iter().filter_map(|driver| driver.clock_error_ms).reduce(f64::max)?;
-    // Each of two calls is widened by up to the whole interval.
-    let [offset, error, unseen] = [offset, error, 4.0 * error].map(milliseconds);
-    let has_watch_latency = result.latency.iter().any(|line| matches!(line.operation, Timed::Delivery(_)));
-    let figures = if has_watch_latency { "watch latencies and outages" } else { "outages" };
+pub(crate) fn clocks(facts: Facts<'_>) -> Option<String> {
+    let clocks = facts.clocks()?;
+    let [offset, error, unseen] = [clocks.offset_ms, clocks.error_ms, clocks.uncertainty_ms].map(milliseconds);
+    let figures = if clocks.affects_watch_latency { "watch latencies and outages" } else { "outages" };
     Some(format!(
         "drivers were off by up to {offset}, measured to ±{error}; a read that is stale by less than {unseen} may go undetected, \
          and {figures} may be off by as much"
@@ -52,35 +49,34 @@ pub(crate) fn clocks(result: &RunResult) -> Option<String> {
 }
 
 /// The drivers that were frozen or lost, and what that does to the figures.
-pub(crate) fn interruptions(result: &RunResult) -> Option<String> {
-    let all = &result.load.interruptions;
-    let named = all.iter().take(INTERRUPTIONS_MAX).map(|interruption| interrupted(interruption, result.node_of(&interruption.process)));
+pub(crate) fn interruptions(facts: Facts<'_>) -> Option<String> {
+    let all = facts.interruptions();
+    let named = all.iter().take(INTERRUPTIONS_MAX).map(|(interruption, node)| interrupted(interruption, *node));
     let more = all.len().checked_sub(INTERRUPTIONS_MAX).filter(|more| *more > 0).map(|more| format!("{more} more were interrupted"));
     let what = list(named.chain(more).collect_vec().iter(), "and");
     (!all.is_empty()).then(|| format!("{what}, so the rates and latencies don't show etcd alone"))
 }
 
 /// How many connections the load had.
-pub(crate) fn connections(result: &RunResult) -> Option<String> {
-    let connections = result.load.connections?;
+pub(crate) fn connections(connections: ConnectionsResult) -> String {
     let of_all = if connections.opened < connections.requested { format!(" of {}", count(connections.requested)) } else { String::new() };
     let watches = if connections.for_watches > 0 { format!(", and {} for watches", count(connections.for_watches)) } else { String::new() };
-    Some(format!("{}{of_all} for requests, opened in {}{watches}", count(connections.opened), milliseconds(connections.seconds * 1e3)))
+    format!("{}{of_all} for requests, opened in {}{watches}", count(connections.opened), milliseconds(connections.seconds * 1e3))
 }
 
 /// The nodes and zones of the members and of the load, and what about them distorts a measurement. Empty outside of Kubernetes.
-pub(crate) fn layout(result: &RunResult) -> Vec<String> {
-    let (members, load): (Vec<&PodInfo>, Vec<&PodInfo>) = result.pods.iter().partition(|pod| pod.is_member());
+pub(crate) fn layout(setup: &Setup<'_>) -> Vec<String> {
+    let (members, load): (Vec<&PodInfo>, Vec<&PodInfo>) = setup.pods.iter().partition(|pod| pod.is_member());
     let places = [("members", &members), ("load", &load)].into_iter().filter(|(_, pods)| !pods.is_empty());
     let line = places.map(|(who, pods)| format!("{who} on {}", place(pods))).join("; ");
-    let by_node = result.pods.iter().into_group_map_by(|pod| &pod.node).into_iter().sorted_by_key(|(node, _)| *node);
+    let by_node = setup.pods.iter().into_group_map_by(|pod| &pod.node).into_iter().sorted_by_key(|(node, _)| *node);
     let shared = by_node.filter(|(_, pods)| pods.len() > 1 && pods.iter().any(|pod| pod.is_member())).map(|(node, pods)| {
         let names = pods.iter().map(|pod| if pod.role == PodInfo::COORDINATOR { "the coordinator" } else { pod.role.as_str() });
         format!("{} share {node}", list(names.collect_vec().iter(), "and"))
     });
     let shared = Some(shared.collect_vec()).filter(|shared| !shared.is_empty());
     let shared = shared.map(|shared| format!("warning: {}, so they compete for its CPUs and disk", shared.join("; ")));
-    let Detours { peers, clients } = result.detours.unwrap_or_default();
+    let Detours { peers, clients } = setup.detours;
     let detoured =
         [(peers, "Raft traffic"), (clients, "the drivers' requests")].into_iter().filter(|(is_so, _)| *is_so).map(|(_, what)| what);
     let detour =
@@ -104,6 +100,7 @@ fn nodes(pods: &[PodInfo]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::deciding::result::RunResult;
 
     fn on_nodes(places: &[(&str, u8)], detours: Option<Detours>) -> Vec<String> {
         let pod = |&(role, node): &(&str, u8)| PodInfo {
@@ -112,7 +109,7 @@ mod tests {
             node: format!("n{node}"),
             zone: Some(format!("z{}", node % 3)),
         };
-        layout(&RunResult { pods: places.iter().map(pod).collect(), detours, ..RunResult::default() })
+        layout(&Facts::from(&RunResult { pods: places.iter().map(pod).collect(), detours, ..RunResult::default() }).setup())
     }
 
     #[test]
@@ -138,7 +135,7 @@ mod tests {
             lost: None,
         };
         assert_eq!(
-            clocks(&RunResult { drivers: vec![driver], ..RunResult::default() }).unwrap(),
+            clocks(Facts::from(&RunResult { drivers: vec![driver], ..RunResult::default() })).unwrap(),
             "drivers were off by up to 30 ms, measured to ±50 ms; a read that is stale by less than 200 ms may go undetected, \
              and outages may be off by as much"
         );

@@ -2,27 +2,24 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
-use ticketcd_judge::core::anomaly_kind::AnomalyKind;
-use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Verdict};
-use ticketcd_judge::program::kinds;
+use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::program::{NotChecked, NotCheckedCause, WARNINGS};
 
 use crate::deciding::program::{AcceptedWarnings, ProgramResult};
-use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::waivers::WaiverState;
-use crate::numbers::{count, list};
+use crate::facts::Facts;
+use crate::facts::checks::Warning;
+use crate::numbers::count;
 use crate::rendering::anomaly_table;
-use crate::rendering::facts::{Verbosity, explanation, group_title};
-use crate::table::{DOUBTFUL, Tone};
+use crate::rendering::findings::{Verbosity, explanation, group_title};
 
 /// Labels, and what stands behind each. None for a run without a program.
-pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
-    let Some(program) = &result.program else { return Vec::new() };
+pub(crate) fn lines(facts: Facts<'_>) -> Vec<(&'static str, String)> {
+    let Some(program) = facts.program() else { return Vec::new() };
     if program.web_shop.is_some() {
-        return web_shop_lines(result, program);
+        return web_shop_lines(facts, program);
     }
     let etcd = match program.etcd {
-        Verdict::Pass if has_waived_violation(result) => "no violation found, apart from those that the scenario waives",
+        Verdict::Pass if facts.has_waived_violation() => "no violation found, apart from those that the scenario waives",
         Verdict::Pass => "kept its guarantees",
         Verdict::Unknown => "no violation found, but not enough evidence",
         Verdict::Violation => "violated a guarantee",
@@ -43,9 +40,8 @@ pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
 }
 
 /// The verdict already speaks of the shop and of etcd. Few kinds of warning apply to a shop, so only those that were raised are shown.
-fn web_shop_lines(result: &RunResult, program: &ProgramResult) -> Vec<(&'static str, String)> {
-    let mut lines =
-        Vec::from_iter((!program.warnings.is_empty() && result.verdict == RunVerdict::Pass).then(|| ("Warnings", warnings_line(program))));
+fn web_shop_lines(facts: Facts<'_>, program: &ProgramResult) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::from_iter(facts.judgement().passed_with_warnings.then(|| ("Warnings", warnings_line(program))));
     lines.extend(program.accepted.iter().map(|accepted| ("Accepted", accepted_line(accepted))));
     lines.extend(unrecorded_line(program));
     let is_remarkable = program.instances.iter().any(|instance| instance.exit.failed || !instance.exit.stopped || instance.restarts > 0);
@@ -61,11 +57,6 @@ fn unrecorded_line(program: &ProgramResult) -> Option<(&'static str, String)> {
 fn accepted_line(AcceptedWarnings { accept, count: covered }: &AcceptedWarnings) -> String {
     let keys = if accept.prefix.is_empty() { String::new() } else { format!(" under {}", accept.prefix) };
     format!("{} × {}{keys}: {}", count(*covered), accept.warning.replace('_', " "), accept.reason.trim_end_matches('.'))
-}
-
-/// The tone of a run's verdict: a pass with warnings is not shown as all good.
-pub(crate) fn tone(result: &RunResult) -> Tone {
-    if heading(result).is_some() { DOUBTFUL } else { result.verdict.tone() }
 }
 
 /// The warnings that were raised, or else the kinds that were ruled out.
@@ -111,84 +102,18 @@ pub(crate) fn why_not_checked(kind: &NotChecked) -> String {
     format!("not checked: {}.{advice}", kind.reason)
 }
 
-pub(crate) fn warnings(result: &RunResult) -> &[AnomalyGroup] {
-    result.program.as_ref().map_or(&[], |program| &program.warnings)
-}
-
-pub(crate) fn kind_of(warning: &AnomalyGroup) -> Option<&'static AnomalyKind> {
-    WARNINGS.into_iter().find(|kind| kind.name == warning.kind)
-}
-
-/// What to do about a kind of warning.
-pub(crate) fn fix(warning: &AnomalyGroup) -> &'static str {
-    kind_of(warning).map_or("", |kind| kind.details)
-}
-
-/// The word that heads a run in place of "pass" if its program has warnings. The verdict and the last line still say "pass".
-pub(crate) fn heading(result: &RunResult) -> Option<&'static str> {
-    (result.verdict == RunVerdict::Pass && !warnings(result).is_empty()).then_some("warning")
-}
-
-pub(crate) fn has_waived_violation(result: &RunResult) -> bool {
-    result.known.iter().any(|waiver| waiver.state == WaiverState::Waived)
-}
-
-/// What the program did wrong, and whose fault that is. None without warnings.
-pub(crate) fn headline_and_blame(result: &RunResult) -> Option<(String, String)> {
-    let program = result.program.as_ref().filter(|program| !program.warnings.is_empty())?;
-    let mistakes = list(program.warnings.iter().map(mistake).unique(), "and");
-    let is_from_restore = program.warnings.iter().all(|group| group.is(&kinds::WATCH_AHEAD));
-    let blame = match program.etcd {
-        Verdict::Pass if is_from_restore && !has_waived_violation(result) => "etcd kept its guarantees; the cause is the restore.",
-        Verdict::Pass if !has_waived_violation(result) => "etcd kept its guarantees, so the fix belongs in the program.",
-        Verdict::Unknown => "The requests point to the program, but this run has too little evidence to rule out etcd.",
-        Verdict::Pass | Verdict::Violation => "The requests point to the program, but the checks found a violation in this run too.",
-    };
-    Some((format!("Your program {mistakes}."), blame.to_owned()))
-}
-
-/// What a program with this kind of warning did.
-fn mistake(group: &AnomalyGroup) -> &'static str {
-    let mistakes = [
-        (&kinds::LOST_UPDATE, "lost an update"),
-        (&kinds::APPLIED_TWICE, "applied a write twice"),
-        (&kinds::WATCH_GAP, "missed a watch event"),
-        (&kinds::LIST_WATCH_GAP, "missed a watch event"),
-        (&kinds::WATCH_AHEAD, "kept waiting for a revision from before the restore"),
-        (&kinds::STALE_HOLDER, "wrote under a lock that it had lost"),
-        (&kinds::WATCH_LOST, "never reopened a broken watch"),
-        (&kinds::REGISTRATION_LOST, "never restored an expired key"),
-        (&kinds::STALLED, "stopped working after a fault"),
-        (&kinds::LEASE_LEAK, "let its leases pile up"),
-    ];
-    mistakes.into_iter().find(|(kind, _)| group.is(kind)).map_or("made an unsafe request", |(_, words)| words)
-}
-
 /// Explains each kind of warning by an example. Only verbose output explains a lost update that has been explained already.
-pub(crate) fn explanations(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
-    let explained = warnings(result).iter().filter(|group| verbosity == Verbosity::Verbose || !is_explained_elsewhere(group, result));
-    explained.map(|group| explain(group, verbosity, screen)).collect()
-}
-
-/// Whether a lost update is the write of a stale holder, or the cause of a violation of the shop's rules.
-pub(crate) fn is_explained_elsewhere(group: &AnomalyGroup, result: &RunResult) -> bool {
-    let is_stale_write = |other: &AnomalyGroup| other.is(&kinds::STALE_HOLDER) && other.first.revision == example(group).revision;
-    let mut violations = result.checks.iter().flat_map(|finding| &finding.anomalies);
-    group.is(&kinds::LOST_UPDATE) && (warnings(result).iter().any(is_stale_write) || violations.any(|other| other.kind == group.kind))
-}
-
-/// The instance that explains a kind of warning. The first lost update is often a harmless race at start-up, so the key that lost the most
-/// stands for that kind.
-pub(crate) fn example(group: &AnomalyGroup) -> &Anomaly {
-    if group.is(&kinds::LOST_UPDATE) { &group.worst } else { &group.first }
+pub(crate) fn explanations(facts: Facts<'_>, verbosity: Verbosity, screen: Screen) -> String {
+    let explained = facts.warnings().into_iter().filter(|warning| verbosity == Verbosity::Verbose || !warning.is_explained_elsewhere);
+    explained.map(|warning| explain(&warning, verbosity, screen)).collect()
 }
 
 /// A kind of warning: its example as a table, and the fix. Verbose output adds the process ids and the calls.
-pub(crate) fn explain(group: &AnomalyGroup, verbosity: Verbosity, screen: Screen) -> String {
-    let title = screen.wrapped("  ", &format!("Warning: {}", group_title(group)));
-    let instance = match (&example(group).table, verbosity) {
+pub(crate) fn explain(warning: &Warning<'_>, verbosity: Verbosity, screen: Screen) -> String {
+    let title = screen.wrapped("  ", &format!("Warning: {}", group_title(warning.group)));
+    let instance = match (&warning.example.table, verbosity) {
         (Some(table), Verbosity::Normal) => anomaly_table::on_terminal(table, screen, 4),
-        _ => explanation(example(group), screen),
+        _ => explanation(warning.example, screen),
     };
-    format!("\n{title}{instance}\n{}", screen.wrapped("    ", &format!("Fix: {}", fix(group))))
+    format!("\n{title}{instance}\n{}", screen.wrapped("    ", &format!("Fix: {}", warning.fix())))
 }

@@ -68,6 +68,8 @@ pub(crate) struct Harms<'run> {
     facts: RunFacts<'run>,
     /// The worst comes first.
     found: Vec<(Mention, Cause<'run>)>,
+    /// Whether the sentences say by how much the revenue is off, after a worse harm.
+    gives_amounts: bool,
 }
 
 impl<'run> Harms<'run> {
@@ -86,7 +88,11 @@ impl<'run> Harms<'run> {
             Some((*mention, *views.rev().max_by_key(|cause| extent(cause))?))
         });
         let is_lasting_oversell = |cause: &Cause<'_>| cause.is(&OVERSOLD) && lasting_oversell(facts).is_some();
-        Self { facts, found: found.sorted_by_key(|(_, cause)| !is_lasting_oversell(cause)).collect() }
+        Self { facts, found: found.sorted_by_key(|(_, cause)| !is_lasting_oversell(cause)).collect(), gives_amounts: true }
+    }
+
+    pub(crate) fn without_amounts(self) -> Self {
+        Self { gives_amounts: false, ..self }
     }
 
     /// From the worst to the mildest.
@@ -120,7 +126,10 @@ impl<'run> Harms<'run> {
         if !listed.is_empty() {
             sentences.push(capitalized(&listed) + ".");
         }
-        if has_amount && let Some(error) = revenue_error(self.facts) {
+        if self.gives_amounts
+            && has_amount
+            && let Some(error) = revenue_error(self.facts)
+        {
             sentences.push(capitalized(&error) + ".");
         }
         Some(sentences.join(" "))
@@ -241,16 +250,16 @@ fn lost_orders(cause: &Cause<'_>) -> String {
 
 /// The ticket types of which more was sold than exists, at the end of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Oversold {
-    pub types: u64,
+pub(crate) struct Oversold {
+    pub(crate) types: u64,
     /// How many tickets these types have.
-    pub stock: u64,
+    pub(crate) stock: u64,
     /// How many more than that were sold.
-    pub excess: u64,
+    pub(crate) excess: u64,
 }
 
 /// None unless the check `oversell` reports an oversell that lasted until the end.
-pub fn oversold(result: &RunResult) -> Option<Oversold> {
+pub(crate) fn oversold(result: &RunResult) -> Option<Oversold> {
     lasting_oversell(result.into())
 }
 

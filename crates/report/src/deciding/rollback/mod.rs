@@ -25,6 +25,7 @@ use ticketcd_judge::etcd::{real_time, replicas};
 use crate::deciding::decide::{Ruling, violations};
 use crate::deciding::result::{RunVerdict, groups};
 use crate::deciding::run_facts::RunFacts;
+use crate::deciding::statement::Statement;
 use crate::measuring::rollback::Rollback;
 use crate::measuring::windows::SECOND;
 
@@ -147,7 +148,9 @@ impl Revisions {
         if ruling.verdict == RunVerdict::Violation {
             rollback.is_root_cause = is_explained;
             let explained = RunFacts { checks: &checks, rollback: Some(&rollback), ..facts };
-            ruling.reasons = violations(explained).iter().map(ToString::to_string).collect();
+            let reasons = violations(explained);
+            ruling.reasons = reasons.iter().map(ToString::to_string).collect();
+            ruling.subjects = reasons.iter().map(Statement::about).collect();
         }
         Some(Explanation { rollback, checks, ruling })
     }

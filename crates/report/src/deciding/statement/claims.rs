@@ -11,7 +11,7 @@ use crate::measuring::coverage::Guarantee;
 use crate::numbers::counted_were;
 use crate::table::capitalized;
 
-pub(crate) const ONLY_ONE_BUYER: &str = ", but there was only one buyer, so races were not tested";
+const ONLY_ONE_BUYER: &str = ", but there was only one buyer, so races were not tested";
 
 #[derive(Clone, Copy)]
 enum Claim {
@@ -27,6 +27,9 @@ enum Claim {
     SameData,
     KeptData,
 }
+
+const OF_SALE: [Claim; 5] = [Claim::NoOversell, Claim::NoLostOrder, Claim::NoLostRecord, Claim::NoDuplicate, Claim::Revenue];
+const OF_ETCD: [Claim; 4] = [Claim::NoLostWrite, Claim::Reads, Claim::SameData, Claim::KeptData];
 
 impl Claim {
     /// Whether the run has the evidence: each check passed and counted something, and the load itself relied on the guarantee.
@@ -81,14 +84,24 @@ impl Claim {
 
 /// The sentences of a passing verdict: one about the sale if there was one, one about etcd, and one for each limit of their scope.
 pub(crate) fn sentences(result: &RunResult) -> Vec<String> {
-    use Claim::{KeptData, NoDuplicate, NoLostOrder, NoLostRecord, NoLostWrite, NoOversell, Reads, Revenue, SameData};
-    let groups: [&[Claim]; 2] = [&[NoOversell, NoLostOrder, NoLostRecord, NoDuplicate, Revenue], &[NoLostWrite, Reads, SameData, KeptData]];
-    let mut sentences: Vec<String> = groups.into_iter().filter_map(|claims| sentence(claims, result)).collect();
+    let mut sentences: Vec<String> = [&OF_SALE[..], &OF_ETCD].into_iter().filter_map(|claims| sentence(claims, result)).collect();
     if sentences.is_empty() {
         sentences.push("No violation was found, but the run made no write or read that could be checked.".to_owned());
     }
     sentences.extend(limits(result));
     sentences
+}
+
+/// Whether those sentences say that there was only one buyer.
+pub(crate) fn mention_only_buyer(result: &RunResult) -> bool {
+    result.load.has_one_buyer() && !is_last_ticket_untested(result) && OF_SALE.iter().any(|claim| claim.holds(result))
+}
+
+/// Reservations can take the last ticket too, and then only the refusals show it. A seat that two buyers want is a last ticket.
+fn is_last_ticket_untested(result: &RunResult) -> bool {
+    result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0)
+        && refusal::NONE_LEFT.count_in(&result.checks).is_none()
+        && result.load.rejected_because(RejectionCause::SeatTaken) == 0
 }
 
 /// What a reader could take the claims to include, although it was not checked.
@@ -111,13 +124,8 @@ fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
         (only, []) => only.clone(),
         (last, others) => format!("{}, and {last}", others.join(", ")),
     };
-    // Reservations can take the last ticket too, and then only the refusals show it. A seat that two buyers want is a last ticket.
-    let is_untested = matches!(claims, [Claim::NoOversell, ..])
-        && result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0)
-        && refusal::NONE_LEFT.count_in(&result.checks).is_none()
-        && result.load.rejected_because(RejectionCause::SeatTaken) == 0;
     let limit = match claims {
-        _ if is_untested => ", but tickets were left, so the last one was never at stake",
+        [Claim::NoOversell, ..] if is_last_ticket_untested(result) => ", but tickets were left, so the last one was never at stake",
         [Claim::NoOversell, ..] if result.load.has_one_buyer() => ONLY_ONE_BUYER,
         _ => "",
     };

@@ -28,7 +28,7 @@ use ticketcd_judge::explain::Explain as _;
 
 use self::requests::{Gap, Subject};
 use crate::deciding::objective_result::ObjectiveResult;
-use crate::deciding::result::kind_of;
+use crate::deciding::result::{About, kind_of};
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::environment_failures::{EnvironmentFailure, Stopped};
 use crate::measuring::failure_causes::{FailureCause, REQUESTED_ALARM};
@@ -92,7 +92,19 @@ pub(crate) enum Statement<'run> {
     Reported(String),
 }
 
+/// What a run with an unknown verdict says before it quotes a missed objective.
+pub(crate) const MISSED_ANYWAY: &str = "In any case, an objective was missed";
+
 impl Statement<'_> {
+    pub(crate) fn about(&self) -> About {
+        match self {
+            Self::Objective(_) | Self::NotTested(Subject::Objective(_), _) => About::Objective,
+            Self::MissedAnyway(_) => About::MissedAnyway,
+            Self::NotTested(Subject::Fault(number, _), Gap::Trouble(_)) => About::FaultTrouble(*number),
+            _ => About::Other,
+        }
+    }
+
     /// Some statements end with another program's words, which may lack a full stop. A command gets none, so that it can be copied.
     pub(crate) fn sentence(&self) -> String {
         let text = self.to_string();
@@ -140,7 +152,7 @@ impl fmt::Display for Statement<'_> {
             Self::MoreInconclusive(checks) => write!(out, "These checks are inconclusive too: {}.", checks.join(", ")),
             Self::NoCheckRan => out.write_str("No check ran."),
             Self::Objective(objective) => out.write_str(&objective.sentence),
-            Self::MissedAnyway(objective) => write!(out, "In any case, an objective was missed: {}", objective.sentence),
+            Self::MissedAnyway(objective) => write!(out, "{MISSED_ANYWAY}: {}", objective.sentence),
             Self::ScenarioUnreadable(reason) => {
                 write!(out, "The objectives were not checked, because the scenario cannot be read: {reason}")
             }

@@ -9,7 +9,8 @@ use ticketcd_history::annotation::Purpose;
 use super::Comparison;
 use super::text::{blocks, sides};
 use crate::deciding::comparison::side::{SecondLatencies, Side, quantile};
-use crate::deciding::result::RunResult;
+use crate::facts::Facts;
+use crate::facts::timeline::Series;
 use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;
 use crate::numbers::{count, precise_percent, rate};
@@ -36,8 +37,8 @@ pub(crate) struct Page {
 pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askama::Result<String> {
     let [before, after] = sides(comparison).map(|side| side.label());
     let title = format!("{}: {after} against {before}", comparison.baseline.first().map_or("", |run| &run.scenario));
-    let lines =
-        [(before, baseline), (after, candidate)].map(|(name, side)| (name, side.iter().map(|run| (&run.result, &run.latency)).collect()));
+    let lines = [(before, baseline), (after, candidate)]
+        .map(|(name, side)| (name, side.iter().map(|run| (Facts::from(run).series(), &run.latency)).collect()));
     let runs = comparison.baseline.iter().chain(&comparison.candidate).filter_map(|run| Some((run.directory.as_str(), run.row.as_ref()?)));
     let content = document::html(blocks(comparison, Format::Html, Screen::none(), true));
     let drawn = "Each line is the mean of a side's runs.".to_owned();
@@ -60,7 +61,7 @@ pub(crate) fn run_table<'a>(runs: impl Iterator<Item = (&'a str, &'a MatrixRow)>
 }
 
 /// What is drawn of a run: an id, a title, a unit, and a value for each second of the counted load.
-type Curve = (&'static str, &'static str, &'static str, fn(&RunResult, &SecondLatencies) -> Vec<Option<f64>>);
+type Curve = (&'static str, &'static str, &'static str, fn(&Series<'_>, &SecondLatencies) -> Vec<Option<f64>>);
 
 const OF_PURCHASES: [Curve; 3] = [
     ("throughput", "Orders sold per second", "", |run, _| series(run, |second| Some(second.per_second(second.sold)))),
@@ -77,14 +78,16 @@ const OF_ALL: [Curve; 2] = [
 ];
 
 /// The name of a line, and the runs that it is the mean of.
-type Mean<'run> = (String, Vec<(&'run RunResult, &'run SecondLatencies)>);
+type Mean<'run> = (String, Vec<(Series<'run>, &'run SecondLatencies)>);
 
 /// Charts of runs over each other.
 pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
     let mut tags = lines.iter().flat_map(|(_, runs)| runs).flat_map(|(_, latency)| latency.keys());
-    let of_others = if tags.any(|tag| !tag.starts_with("purchase.")) { &OF_ALL[..] } else { &[] };
+    let of_purchases =
+        [Timed::All(Purpose::Purchase), Timed::SoldPurchase].map(|timed| [Clock::Response, Clock::Service].map(|clock| tag(timed, clock)));
+    let of_others = if tags.any(|tag| !of_purchases.as_flattened().contains(tag)) { &OF_ALL[..] } else { &[] };
     // Long runs have longer intervals, and all runs are drawn in the longest.
-    let each = lines.iter().flat_map(|(_, runs)| runs).map(|(run, _)| run.interval_seconds()).max().unwrap_or(1);
+    let each = lines.iter().flat_map(|(_, runs)| runs).map(|(run, _)| run.interval_seconds).max().unwrap_or(1);
     let chart = |(id, title, unit, values): &Curve| {
         let line = |((name, runs), class): (&Mean<'_>, &'static str)| {
             let runs: Vec<Vec<Option<f64>>> = runs.iter().map(|(run, latency)| in_intervals(each, run, &values(run, latency))).collect();
@@ -95,25 +98,25 @@ pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
         let has_values = lines.iter().flat_map(|line| &line.values).any(Option::is_some);
         has_values.then(|| Chart::over_time(id, title, unit, Intervals::lasting(each as f64, 0.0), lines, Vec::new()))
     };
-    let is_sale = lines.iter().flat_map(|(_, runs)| runs).any(|(run, _)| run.series.iter().any(|second| second.sold > 0));
+    let is_sale = lines.iter().flat_map(|(_, runs)| runs).any(|(run, _)| run.intervals.iter().any(|second| second.sold > 0));
     let of_load = if is_sale { &OF_PURCHASES[..] } else { &OF_BENCHMARKS[..] };
     of_load.iter().chain(of_others).filter_map(chart).collect()
 }
 
 /// The means of a run's values, one for each entry of its series, in intervals of `each` seconds.
-fn in_intervals(each: u64, run: &RunResult, values: &[Option<f64>]) -> Vec<Option<f64>> {
-    let intervals = run.series.iter().zip(values).chunk_by(|(second, _)| second.second / each);
+fn in_intervals(each: u64, run: &Series<'_>, values: &[Option<f64>]) -> Vec<Option<f64>> {
+    let intervals = run.intervals.iter().zip(values).chunk_by(|(second, _)| second.second / each);
     intervals.into_iter().map(|(_, values)| mean(values.map(|(_, value)| value))).collect()
 }
 
-fn series(run: &RunResult, value: fn(&SecondResult) -> Option<f64>) -> Vec<Option<f64>> {
-    run.series.iter().map(value).collect()
+fn series(run: &Series<'_>, value: fn(&SecondResult) -> Option<f64>) -> Vec<Option<f64>> {
+    run.intervals.iter().map(value).collect()
 }
 
 /// A quantile of the response times of the purchases that were due in each second.
-fn purchases(run: &RunResult, latency: &SecondLatencies, share: f64) -> Vec<Option<f64>> {
+fn purchases(run: &Series<'_>, latency: &SecondLatencies, share: f64) -> Vec<Option<f64>> {
     let purchases = latency.get(&tag(Timed::All(Purpose::Purchase), Clock::Response));
-    run.series.iter().map(|second| Some(quantile(purchases?.get(&second.second)?, share)? / 1e3)).collect()
+    run.intervals.iter().map(|second| Some(quantile(purchases?.get(&second.second)?, share)? / 1e3)).collect()
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use itertools::Itertools as _;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::Verdict;
 
-use crate::deciding::result::RunResult;
-use crate::deciding::waivers;
+use crate::facts::Facts;
+use crate::facts::checks::Check;
 use crate::numbers::counted;
 use crate::rendering::evidence_phrases::evidence;
 use crate::table::{GOOD, Outcome};
@@ -53,20 +53,20 @@ impl CheckRows {
         counted(rows.len() as u64, "check")
     }
 
-    pub(super) fn new(result: &RunResult) -> Self {
+    pub(super) fn new(facts: Facts<'_>) -> Self {
         let infos = check_infos();
         let promise = |name: &str| infos.iter().find(|info| info.name == name).map_or("", |info| info.promise);
-        let rows = result.checks.iter().map(|finding| {
+        let rows = facts.checks().into_iter().map(|Check { finding, outcome, .. }| {
             let examined = Some(evidence(finding).iter().join(", ")).filter(|examined| !examined.is_empty());
             // The counts show how much a pass is worth. Beside a violation, they would only distract from it.
             let (shown, folded) = if finding.verdict == Verdict::Violation { (None, examined) } else { (examined, None) };
             let remarks = finding.reason.iter().cloned().chain(shown).collect();
-            CheckRow { folded, ..CheckRow::new(&finding.name, waivers::outcome(finding, &result.known), promise(&finding.name), remarks) }
+            CheckRow { folded, ..CheckRow::new(&finding.name, outcome, promise(&finding.name), remarks) }
         });
         let (passed, mut notable): (Vec<_>, Vec<_>) = rows.partition(|row| row.class == GOOD.class);
-        let objectives = result.objectives.iter();
+        let objectives = facts.objectives().iter();
         notable.extend(objectives.map(|objective| CheckRow::new("objective", objective.outcome.shown(), &objective.sentence, Vec::new())));
-        let not_checked = result.coverage.not_checked.iter().map(|check| CheckRow {
+        let not_checked = facts.not_checked().iter().map(|check| CheckRow {
             name: check.name.clone(),
             class: "soft",
             outcome: "not checked".to_owned(),

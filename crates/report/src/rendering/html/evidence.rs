@@ -11,7 +11,7 @@ use super::axis::{Axis, nice_step};
 use super::chart::Band;
 use super::faults;
 use super::swimlanes::{Span, Swimlane, Track};
-use crate::deciding::result::RunResult;
+use crate::facts::Facts;
 use crate::rendering::surroundings::{CallEnd, CallFact, CallKind, Change, DeliveryFact, Source, Surroundings, Version, WatchDeliveries};
 use crate::table::Table;
 
@@ -115,15 +115,14 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn new(around: &Surroundings, result: &RunResult) -> Self {
+    pub(super) fn new(around: &Surroundings, facts: Facts<'_>) -> Self {
         let (from, until) = around.span();
         let began = seconds(from);
         let offset_ms = |at: f64| (at - began) * 1e3;
         let length = offset_ms(seconds(until));
         let axis = Axis::stepped(0.0, length, nice_step(length / TICKS), " ms");
         let shifted = |band: Band| Band { from: offset_ms(band.from), to: offset_ms(band.to), ..band };
-        let bands: Vec<Band> =
-            faults::bands(result).into_iter().map(shifted).filter(|band| band.from <= length && band.to >= 0.0).collect();
+        let bands: Vec<Band> = faults::bands(facts).into_iter().map(shifted).filter(|band| band.from <= length && band.to >= 0.0).collect();
         let track = |call: &CallFact| {
             let (class, caption) = describe(call);
             let end = call.done.map_or_else(|| "never ended".to_owned(), |done| format!("ended at {:.4} s", seconds(done)));

@@ -6,11 +6,12 @@ use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup};
 use ticketcd_judge::known_bugs::KnownBug;
 
 use super::evidence::{self, Requests};
-use crate::deciding::result::{RunResult, groups, kind_of};
-use crate::rendering::conclusion::Cause;
-use crate::rendering::facts::{group_title, sentences, short_sentences, worst_case};
+use crate::deciding::result::{groups, kind_of};
+use crate::facts::Facts;
+use crate::facts::conclusion::Cause;
+use crate::rendering::findings::{group_title, sentences, short_sentences, worst_case};
 use crate::rendering::surroundings::Surroundings;
-use crate::rendering::{anomaly_table, program, sequence};
+use crate::rendering::{anomaly_table, sequence};
 use crate::table::capitalized;
 
 /// The largest number of sentences in one explanation. `result.json` has all of them.
@@ -47,15 +48,15 @@ pub(super) struct Summary<'run> {
 }
 
 /// The causes of a violation and then the warnings about a program, each explained by its simplest instance.
-pub(super) fn summaries<'run>(result: &'run RunResult, causes: &[Cause<'run>]) -> Vec<Summary<'run>> {
+pub(super) fn summaries<'run>(facts: Facts<'run>, causes: &[Cause<'run>]) -> Vec<Summary<'run>> {
     let summary =
         |group, example, remarks| Summary { title: capitalized(&group_title(group)), explanation: Explanation::short(example), remarks };
     let causes = causes.iter().map(|cause| {
-        let log = cause.log_location(result).map(|location| format!("See {location} in the run directory."));
+        let log = facts.log_location(cause).map(|location| format!("See {location} in the run directory."));
         summary(cause.group, cause.example, log.into_iter().chain(known_bug(cause.group)).collect())
     });
-    let warnings = program::warnings(result).iter().filter(|group| !program::is_explained_elsewhere(group, result));
-    let warnings = warnings.map(|group| summary(group, program::example(group), vec![format!("Fix: {}", program::fix(group))]));
+    let warnings = facts.warnings().into_iter().filter(|warning| !warning.is_explained_elsewhere);
+    let warnings = warnings.map(|warning| summary(warning.group, warning.example, vec![format!("Fix: {}", warning.fix())]));
     causes.chain(warnings).take(SUMMARIES_MAX).collect()
 }
 
@@ -68,7 +69,7 @@ fn known_bug(group: &AnomalyGroup) -> Option<String> {
 #[derive(Template)]
 #[template(path = "finding.html")]
 pub(super) struct FindingDetails<'run> {
-    result: &'run RunResult,
+    facts: Facts<'run>,
     /// The name of the check that found it, or `warning`.
     source: &'run str,
     class: &'static str,
@@ -77,21 +78,27 @@ pub(super) struct FindingDetails<'run> {
     around: Option<&'run Surroundings>,
 }
 
-pub(super) fn all<'run>(result: &'run RunResult, surroundings: &'run [Surroundings]) -> Vec<FindingDetails<'run>> {
-    let found = groups(&result.checks).map(|(finding, group)| FindingDetails {
-        result,
+impl FindingDetails<'_> {
+    fn requests(&self, around: &Surroundings) -> Requests {
+        Requests::new(around, self.facts)
+    }
+}
+
+pub(super) fn all<'run>(facts: Facts<'run>, surroundings: &'run [Surroundings]) -> Vec<FindingDetails<'run>> {
+    let found = groups(facts.findings()).map(|(finding, group)| FindingDetails {
+        facts,
         source: &finding.name,
         class: if group.consequence_of.is_some() { "soft" } else { "violation" },
         meaning: kind_of(finding, group).map(AnomalyKind::in_full).unwrap_or_default(),
         group,
         around: surroundings.iter().find(|around| around.check == finding.name && around.kind == group.kind),
     });
-    let warnings = program::warnings(result).iter().map(|group| FindingDetails {
-        result,
+    let warnings = facts.warnings().into_iter().map(|warning| FindingDetails {
+        facts,
         source: "warning",
         class: "unknown",
-        meaning: program::kind_of(group).map(AnomalyKind::in_full).unwrap_or_default(),
-        group,
+        meaning: warning.kind.map(AnomalyKind::in_full).unwrap_or_default(),
+        group: warning.group,
         around: None,
     });
     found.chain(warnings).collect()

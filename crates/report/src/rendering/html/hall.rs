@@ -9,11 +9,9 @@ use std::fmt::Write as _;
 use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
-use ticketcd_judge::core::verdict::{HallSales, Place, TicketSales, Verdict};
-use ticketcd_judge::shop::oversell::{self, SEATS_SOLD_TWICE};
+use ticketcd_judge::core::verdict::{HallSales, Place, TicketSales};
 
-use crate::deciding::blame::harm::{seats_sold_twice, tickets_sold};
-use crate::deciding::build::Report;
+use crate::facts::sale_picture::SalePicture;
 use crate::numbers::{count, counted, counted_were};
 
 /// Up to this many seats in all, there is room for their numbers.
@@ -26,7 +24,7 @@ const COLUMNS_STEP: usize = 10;
 /// Displays as HTML that needs [`super::STYLE`].
 #[derive(Template)]
 #[template(path = "hall.html")]
-pub(crate) struct HallPlan {
+pub(super) struct HallPlan {
     title: String,
     sentences: Vec<String>,
     sections: Vec<Section>,
@@ -77,26 +75,21 @@ impl Look {
 
 impl HallPlan {
     /// `None` unless the run sold by seat.
-    pub(crate) fn of(Report { result, sales, .. }: &Report) -> Option<Self> {
-        let (sales, finding) =
-            (sales.as_ref().filter(|sales| !sales.halls.is_empty() && !sales.curve.is_empty())?, result.finding(&oversell::CHECK)?);
-        let sold_twice = finding.count(&SEATS_SOLD_TWICE).unwrap_or(0);
-        // A damaged history can look like a double sale, and the picture must not claim more than the check does.
-        if sold_twice > 0 && finding.verdict != Verdict::Violation {
-            return None;
-        }
+    pub(super) fn of(picture: &SalePicture<'_>) -> Option<Self> {
+        let sales = Some(picture.sales).filter(|sales| !sales.halls.is_empty() && !sales.curve.is_empty())?;
+        let sold_twice = picture.seats_sold_twice?;
         let mut plan = Self::new(sales, sold_twice);
-        // After a divergence, the drawing shows one member's seats, but the title must agree with the headline.
-        if oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some() {
-            let sold = tickets_sold(result, sales.sold).ok()?;
-            plan.title = match seats_sold_twice(result) {
+        if let Some(recount) = &picture.recount {
+            let sold = recount.sold.as_ref()?;
+            plan.title = match &recount.seats_sold_twice {
                 Some(seats) => format!("Sold more than once: {seats} of {}", count(sales.stock)),
                 None => format!("{sold} of {} sold", counted(sales.stock, "seat")),
             };
         }
-        let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);
-        plan.sentences.extend(doubt.map(|reason| printable::text(reason).into_owned()));
-        plan.sentences.extend(super::sale::caveat(result).filter(|_| sold_twice == 0));
+        plan.sentences.extend(picture.doubt.map(|reason| printable::text(reason).into_owned()));
+        if sold_twice == 0 {
+            plan.sentences.extend(super::sale::caveat(picture));
+        }
         Some(plan)
     }
 

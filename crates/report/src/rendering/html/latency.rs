@@ -3,11 +3,10 @@
 use ticketcd_base::settings::period::{Period, When};
 
 use super::chart::{Band, CLASSES, Chart, Line};
-use crate::deciding::result::RunResult;
-use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_name, line_of};
+use crate::facts::Facts;
+use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_name};
 use crate::measuring::rate_search::{CapacityResult, CapacityStep};
 use crate::numbers::count;
-use crate::rendering::fault_table::fault_name;
 use crate::rendering::operation_table::operation_title;
 use crate::table::Table;
 
@@ -15,9 +14,9 @@ use crate::table::Table;
 const DISTRIBUTIONS_MAX: usize = 12;
 
 /// Every percentile of every phase. Around faults only the response time is listed, because that is what clients experience.
-pub(super) fn all_phases(result: &RunResult) -> Table {
+pub(super) fn all_phases(facts: Facts<'_>) -> Table {
     let figures = [Statistic::P50, Statistic::P90, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];
-    let lines = result.latency.iter().filter(|line| line.phase.is_steady() || line.clock == Clock::Response);
+    let lines = facts.latency_lines().iter().filter(|line| line.phase.is_steady() || line.clock == Clock::Response);
     let rows = lines.map(|line| {
         let names = [operation_title(line.operation), line.phase.to_string(), clock_name(line.clock).to_owned(), count(line.count)];
         names.into_iter().chain(figures.map(|statistic| line.figure(statistic).with_unit()))
@@ -25,14 +24,9 @@ pub(super) fn all_phases(result: &RunResult) -> Table {
     Table::new(&["operation", "phase", "clock", "#count", "#p50", "#p90", "#p95", "#p99", "#p99.9", "#max"]).named("wide").with(rows)
 }
 
-/// The latency from which on the points of a spectrum are only lower bounds.
-fn shortest_bound_ms(result: &RunResult, distribution: &PercentileDistribution) -> Option<f64> {
-    line_of(&result.latency, distribution.operation, &distribution.phase, distribution.clock)?.unmeasured.shortest_bound_ms
-}
-
 /// All percentiles of the most important operation: over the whole measurement window, and then around each fault.
-pub(super) fn distributions(result: &RunResult) -> Vec<Chart> {
-    let distributions = &result.distributions;
+pub(super) fn distributions(facts: Facts<'_>) -> Vec<Chart> {
+    let distributions = facts.distributions();
     let Some(operation) = distributions.first().map(|distribution| distribution.operation) else { return Vec::new() };
     let in_phase =
         |phase: Period| distributions.iter().filter(move |distribution| distribution.operation == operation && distribution.phase == phase);
@@ -40,14 +34,15 @@ pub(super) fn distributions(result: &RunResult) -> Vec<Chart> {
     let measured = in_phase(Period::Steady).zip(CLASSES);
     let measured: Vec<_> =
         measured.map(|(distribution, class)| (format!("{} time", clock_name(distribution.clock)), class, distribution)).collect();
-    let bound = |distribution: &PercentileDistribution| shortest_bound_ms(result, distribution);
+    let bound = |distribution: &PercentileDistribution| facts.shortest_bound_ms(distribution);
     let mut charts = vec![Chart::distribution("spectrum", &format!("Percentiles of {name} in the measurement window"), &measured, bound)];
-    for (number, fault) in (1..).zip(&result.faults).take(DISTRIBUTIONS_MAX) {
+    for fault in facts.faults().all.iter().take(DISTRIBUTIONS_MAX) {
+        let number = fault.number;
         let around = When::ALL.into_iter().zip(CLASSES);
         let lines: Vec<(_, _, &PercentileDistribution)> =
             around.filter_map(|(when, class)| Some((when.as_str().into(), class, in_phase(Period::Fault(when, number)).next()?))).collect();
         if !lines.is_empty() {
-            let title = format!("Percentiles of {name} around fault {number}, {}", fault_name(fault));
+            let title = format!("Percentiles of {name} around fault {number}, {}", fault.name);
             charts.push(Chart::distribution(&format!("spectrum-fault-{number}"), &title, &lines, bound));
         }
     }

@@ -21,7 +21,6 @@ mod trends;
 use crate::rendering::document::with_code;
 
 pub(crate) use chart::{CLASSES, Chart, Intervals, Line, Point, mean};
-pub(crate) use hall::HallPlan;
 pub(crate) use run::Page;
 pub use sale::SaleChart;
 

@@ -5,20 +5,21 @@ use ticketcd_judge::program::swimlanes::{RowKind, SwimlaneRow};
 use super::axis::Axis;
 use super::faults;
 use super::swimlanes::{Span, Swimlane, Track};
-use crate::deciding::result::RunResult;
+use crate::facts::Facts;
 use crate::numbers::{counted, seconds};
 
-pub(super) fn program_swimlanes(result: &RunResult, axis: &Axis) -> Vec<Swimlane> {
-    let swimlanes = result.program.iter().flat_map(|program| &program.swimlanes).map(|swimlane| {
+pub(super) fn program_swimlanes(facts: Facts<'_>, axis: &Axis) -> Vec<Swimlane> {
+    let faults = faults::injected(facts.faults().all);
+    let swimlanes = facts.program().into_iter().flat_map(|program| &program.swimlanes).map(|swimlane| {
         let mut tracks: Vec<Track> = swimlane.rows.iter().map(|row| track(row, axis)).collect();
         if swimlane.more_rows > 0 {
             tracks.push(Track { caption: format!("{} not shown", counted(swimlane.more_rows as u64, "more row")), ..Track::default() });
         }
         // A fault of members concerns every swimlane, and so does any fault of a program whose swimlanes are processes.
         let is_instance = swimlane.name.starts_with('i');
-        let hits = faults::injected(result)
-            .filter(|(_, fault, _)| !is_instance || fault.instances.is_empty() || fault.instances.contains(&swimlane.name));
-        Swimlane { name: swimlane.name.clone(), tracks, shading: hits.map(|(.., band)| Span::shading(axis, &band)).collect() }
+        let hits =
+            faults.iter().filter(|(fault, _)| !is_instance || fault.instances.is_empty() || fault.instances.contains(&swimlane.name));
+        Swimlane { name: swimlane.name.clone(), tracks, shading: hits.map(|(.., band)| Span::shading(axis, band)).collect() }
     });
     swimlanes.collect()
 }

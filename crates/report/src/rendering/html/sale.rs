@@ -9,17 +9,15 @@ use ticketcd_base::printable;
 use ticketcd_history::annotation::NO_REVISION;
 use ticketcd_history::event::Phase;
 use ticketcd_history::{Nanos, seconds};
-use ticketcd_judge::core::verdict::{OversoldType, TicketSales, Verdict};
-use ticketcd_judge::shop::{answers, oversell};
+use ticketcd_judge::core::verdict::{OversoldType, TicketSales};
 
 use super::axis::{Axis, Scale, Tick, number};
 use super::faults;
 use super::swimlanes::{Span, Swimlane};
-use super::time_axis::{TimeAxis, last_incident};
-use crate::deciding::blame::harm::{behind_tickets_sold, tickets_sold};
-use crate::deciding::build::Report;
+use super::time_axis::TimeAxis;
 use crate::deciding::long_run::FAULTS_MAX;
-use crate::deciding::result::RunResult;
+use crate::facts::faults::Fault;
+use crate::facts::sale_picture::SalePicture;
 use crate::measuring::windows::Timeline;
 use crate::numbers::{self, LONG_SECONDS, count, counted};
 
@@ -31,8 +29,8 @@ const HEADROOM: f64 = 1.2;
 const LEVEL_TOP_MIN: f64 = 5.0;
 /// A step that is narrower than this percentage of the plot is drawn as a slope, because it would only make the line look ragged.
 const STEP_WIDTH_MIN: f64 = 1.0;
-/// The log can show a sale this much later than its confirmation. The chart then keeps the log's time, which the explanation has too.
-const LOG_LAG_SECONDS: f64 = 1.0;
+/// A shorter hold of the purchases does not show in the chart.
+const VISIBLE_HOLD_SECONDS: f64 = 0.5;
 
 /// Displays as HTML that needs [`super::STYLE`]. Positions are percentages of the plot.
 #[derive(Template)]
@@ -70,41 +68,39 @@ impl SaleChart {
         let mut time = whole_sale(sales, timeline, timeline.began(Phase::Drain).unwrap_or(now));
         let (curve, stock) = worst.map_or((&sales.curve, sales.stock as f64), |worst| (&worst.curve, worst.stock as f64));
         if let Some(last) = curve.last().filter(|last| last.sold as f64 >= stock) {
-            let fault_ends = faults::of_timeline(timeline).map(|(.., band)| band.to.min(time.end));
+            let fault_ends = faults::injected(Fault::of_timeline(timeline)).into_iter().map(|(.., band)| band.to.min(time.end));
             time = time.ending_after(fault_ends.fold(seconds(last.at), f64::max));
         }
         Self::new(sales, worst, sales.first_double_sale.map(seconds), timeline, time)
     }
 
-    /// None if the run was no sale.
-    pub(crate) fn of(Report { result, sales, statistics, .. }: &Report) -> Option<Self> {
-        // Nobody knows when an accepted order was sold.
-        let (sales, finding) = (sales.as_ref().filter(|_| result.load.accepted() == 0)?, result.finding(&oversell::CHECK)?);
-        // A damaged history can look like an oversell, and the chart must not claim more than the check does.
-        let worst = sales.worst.as_deref().filter(|_| finding.verdict == Verdict::Violation);
-        let ended = statistics.timeline.load().map(|load| load.until).or(sales.curve.last().map(|last| last.at))?;
-        // A seat can also be promised twice although only one of the orders was stored.
-        let confirmed = result.finding(&answers::CHECK).filter(|finding| finding.verdict == Verdict::Violation);
-        let confirmed = confirmed.and_then(|finding| finding.anomalies.iter().find(|group| group.is(&answers::SEAT_CONFIRMED_TWICE)));
-        let stored = sales.first_double_sale.filter(|_| finding.verdict == Verdict::Violation).map(seconds);
-        let confirmed = confirmed.and_then(|group| group.first.at_seconds);
-        let double_sale = confirmed.filter(|at| stored.is_none_or(|stored| at + LOG_LAG_SECONDS < stored)).or(stored);
-        let mut time = whole_sale(sales, &statistics.timeline, ended);
-        if result.load.seconds_after_sale() > 0.0 {
-            let sold_out = result.load.began_seconds + result.load.rate_seconds();
-            time = time.ending_after(sold_out.max(last_incident(result)).max(double_sale.unwrap_or(0.0)));
+    /// None if it is not known when the tickets were sold.
+    pub(super) fn of(picture: &SalePicture<'_>) -> Option<Self> {
+        let SalePicture { sales, timeline, oversold, .. } = *picture;
+        let mut time = whole_sale(sales, timeline, picture.ended?);
+        if let Some(last_event) = picture.last_event_seconds {
+            time = time.ending_after(last_event);
         }
-        let mut chart = Self::new(sales, worst, double_sale, &statistics.timeline, time)?;
-        if worst.is_none() && oversell::MEMBERS_RECOUNTED.count_in(&result.checks).is_some() {
-            chart.title = format!("{} of {} sold", tickets_sold(result, sales.sold).ok()?, counted(sales.stock, "ticket"));
+        let mut chart = Self::new(sales, oversold, picture.first_double_sale_seconds, timeline, time)?;
+        if let (None, Some(recount)) = (oversold, &picture.recount) {
+            chart.title = format!("{} of {} sold", recount.sold.as_ref()?, counted(sales.stock, "ticket"));
         }
         // A new leader commits the orders that were in flight, so the curve can rise during a write outage.
-        chart.sentences.extend(result.has_faults().then(|| "A ticket counts once etcd has it, even if its buyer still waits.".to_owned()));
-        chart.sentences.extend(faults::longest_hold(result));
-        chart.sentences.extend(caveat(result).filter(|_| worst.is_none()));
-        let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);
-        chart.sentences.extend(doubt.map(|reason| printable::text(reason).into_owned()));
-        chart.sentences.extend((!result.restores.is_empty()).then(|| "Sales that a restore lost are not shown.".to_owned()));
+        if picture.has_faults {
+            chart.sentences.push("A ticket counts once etcd has it, even if its buyer still waits.".to_owned());
+        }
+        if let Some((fault, held)) = picture.longest_hold.filter(|(_, held)| *held >= VISIBLE_HOLD_SECONDS) {
+            chart
+                .sentences
+                .push(format!("Purchases were deliberately held for up to {} to wait for fault {fault}.", numbers::seconds(held)));
+        }
+        if oversold.is_none() {
+            chart.sentences.extend(caveat(picture));
+        }
+        chart.sentences.extend(picture.doubt.map(|reason| printable::text(reason).into_owned()));
+        if picture.has_restores {
+            chart.sentences.push("Sales that a restore lost are not shown.".to_owned());
+        }
         Some(chart)
     }
 
@@ -126,7 +122,7 @@ impl SaleChart {
         let is_stock_drawn = peak == 0.0 || peak >= STOCK_DRAWN_SHARE * stock;
         let scale = Scale::counts(HEADROOM * if is_stock_drawn { peak.max(stock) } else { peak });
 
-        let mut marks = faults::of_timeline(timeline).collect_vec();
+        let mut marks = faults::injected(Fault::of_timeline(timeline));
         let axis = time.axis();
 
         let (title, mut sentences) = worst.map_or_else(|| describe_shop(sales), |worst| describe_oversell(sales, worst, sold, peak));
@@ -189,8 +185,8 @@ impl SaleChart {
 }
 
 /// What a picture of the purchase records hides.
-pub(super) fn caveat(result: &RunResult) -> Option<String> {
-    behind_tickets_sold(result).map(|harm| format!("This shows what etcd recorded, but {harm}."))
+pub(super) fn caveat(picture: &SalePicture<'_>) -> Option<String> {
+    picture.hidden_harm.as_ref().map(|harm| format!("This shows what etcd recorded, but {harm}."))
 }
 
 /// An SVG path across the whole plot, which stays level between one point and the next.

@@ -2,25 +2,23 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::{Access, Metric};
-use ticketcd_history::names::CheckName;
-use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
-use crate::deciding::result::RunResult;
-use crate::deciding::run_facts::RunFacts;
-use crate::deciding::statement::{most_often, objectives};
-use crate::measuring::latency::{Clock, Statistic, Timed};
+use crate::deciding::statement::objectives;
+use crate::facts::Facts;
+use crate::facts::tickets::Health;
+use crate::measuring::latency::{LatencyLine, Statistic};
 use crate::numbers::{count, counted, list, milliseconds, money, precise_percent, rate, seconds};
-use crate::rendering::conclusion::{behind_tickets_sold, oversold, tickets_sold};
-use crate::rendering::load_lines::{self, has_load, sold_out};
+use crate::rendering::load_lines::basis;
 use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
+use crate::rendering::tickets::{UNPROVED, sell_out};
 use crate::table::{BAD, capitalized};
 
 /// The class of a tile whose figure has the colour of the failed operations in the charts.
 const ERRORS: &str = "errors";
 
-/// In a benchmark without trouble, a shorter gap between two writes is ordinary latency.
-const STALL_SECONDS: f64 = 0.5;
+/// Two latencies that differ by less than this share are the same figure to a reader.
+const SAME_SHARE: f64 = 0.01;
 
 /// The most tiles in a single row, and in each of several rows.
 const SINGLE_ROW_MAX: usize = 5;
@@ -51,43 +49,55 @@ pub(super) struct Tile {
     pub(super) class: &'static str,
     /// The metric by which an objective refers to this figure.
     metric: Option<Metric>,
+    /// Its value if it is a latency. A tile leaves out the slow sold-out responses that an objective counts, so it may be within the bound.
+    latency_ms: Option<f64>,
 }
 
 impl Tile {
     fn new(name: &str, value: String, remark: String) -> Self {
-        Self { name: name.to_owned(), value, remark, class: "", metric: None }
+        Self { name: name.to_owned(), value, remark, class: "", metric: None, latency_ms: None }
+    }
+
+    fn bad(name: &str, value: String, remark: String) -> Self {
+        Self { class: BAD.class, ..Self::new(name, value, remark) }
+    }
+
+    /// The p99 of a line, with its median and then the `remark`.
+    fn of_latency(name: &str, line: &LatencyLine, remark: &str) -> Self {
+        let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
+        let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
+        Self { latency_ms: Some(line.p99_ms), ..Self::new(name, p99, format!("p50 {p50}{remark}")).showing(metric) }
     }
 
     fn showing(self, metric: Metric) -> Self {
         Self { metric: Some(metric), ..self }
     }
+
+    fn shows(&self, objective: &ObjectiveResult) -> bool {
+        let is_same_value =
+            self.latency_ms.zip(objective.measured).is_none_or(|(shown, judged)| (shown - judged).abs() <= SAME_SHARE * shown);
+        objective.phase.is_steady() && self.metric.is_some_and(|metric| metric.to_string() == objective.metric) && is_same_value
+    }
 }
 
 /// The tiles in the order of the summary. A missed objective highlights the tile of its figure, or gets a tile of its own.
-pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
-    let of_load = [throughput, errors, latency, write_outage, watch_latency].map(|tile| tile(result));
-    let has_load = has_load(&result.load);
-    let mut tiles: Vec<Tile> =
-        [tickets(result), revenue(result)].into_iter().chain(of_load.into_iter().filter(|_| has_load)).flatten().collect();
-    for objective in result.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed) {
-        let metric = objective.metric.parse().ok().filter(|_| objective.phase.is_steady());
-        // The latency's tile leaves out the slow sold-out responses that an objective counts, so it may be within the bound.
-        let shows_same_figure = |tile: &Tile| !matches!(metric, Some(Metric::Latency { .. })) || has_same_number(&tile.value, objective);
-        match tiles.iter_mut().find(|tile| metric.is_some() && tile.metric == metric && shows_same_figure(tile)) {
-            Some(tile) => (tile.class, tile.remark) = (BAD.class, requirement(objective)),
-            None => {
-                let name = objectives::name(&objective.metric, &objective.phase);
-                let value = objective.value().unwrap_or_else(|| "–".to_owned());
-                tiles.push(Tile { class: BAD.class, ..Tile::new(&name, value, requirement(objective)) });
-            }
+pub(super) fn tiles(facts: Facts<'_>) -> Vec<Tile> {
+    let mut tiles = [tickets(facts), revenue(facts)].into_iter().flatten().collect_vec();
+    if facts.has_load() {
+        tiles.extend(
+            [throughput(facts), Some(errors(facts)), latency(facts), write_outage(facts), watch_latency(facts)].into_iter().flatten(),
+        );
+    }
+    for objective in facts.objectives().iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed) {
+        if let Some(tile) = tiles.iter_mut().find(|tile| tile.shows(objective)) {
+            tile.class = BAD.class;
+            tile.remark = requirement(objective);
+        } else {
+            let name = objectives::name(&objective.metric, &objective.phase);
+            tiles.push(Tile::bad(&name, objective.value().unwrap_or_else(|| "–".to_owned()), requirement(objective)));
         }
     }
     tiles
-}
-
-fn has_same_number(shown: &str, objective: &ObjectiveResult) -> bool {
-    let without_mark = |text: &str| text.trim_start_matches(|letter: char| !letter.is_ascii_digit()).to_owned();
-    objective.value().is_none_or(|value| without_mark(&value) == without_mark(shown))
 }
 
 fn requirement(objective: &ObjectiveResult) -> String {
@@ -96,122 +106,98 @@ fn requirement(objective: &ObjectiveResult) -> String {
     format!("missed the objective: {bounds}")
 }
 
-fn is_violated(result: &RunResult, check: &CheckName) -> bool {
-    result.checks.iter().any(|finding| finding.check() == *check && finding.verdict == Verdict::Violation)
-}
-
-fn tickets(result: &RunResult) -> Option<Tile> {
-    let tickets = result.tickets.as_ref()?;
-    let share = |sold: u64, stock: u64| format!("{} of {}", count(sold), count(stock));
-    let sold = match tickets_sold(result, tickets.sold) {
-        Ok(sold) => sold,
-        Err(why_not) => return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", "–".to_owned(), why_not.to_owned()) }),
+fn tickets(facts: Facts<'_>) -> Option<Tile> {
+    const NAME: &str = "Tickets sold";
+    let tickets = match facts.tickets()? {
+        Ok(tickets) => tickets,
+        Err(why_not) => return Some(Tile::bad(NAME, "–".to_owned(), why_not.to_owned())),
     };
-    if let Some(harm) = behind_tickets_sold(result).filter(|_| oversold(result).is_none() && tickets.sold <= tickets.stock) {
-        let remark = format!("of {} on record, but {harm}", count(tickets.stock));
-        return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", sold, remark) });
-    }
-    if !is_violated(result, &CheckName::Oversell) {
-        let remark = sold_out(result).unwrap_or_default();
-        return Some(Tile::new("Tickets sold", format!("{sold} of {}", count(tickets.stock)), remark));
-    }
-    // The unsold tickets of other types would hide an oversell in the totals, so the tile leads with the excess.
-    let (name, value, remark) = match oversold(result) {
-        Some(over) => {
-            let types = counted(over.types, "ticket type");
-            ("Tickets oversold", count(over.excess), format!("{} sold in {types}", share(over.stock + over.excess, over.stock)))
-        }
-        None => ("Tickets sold", share(tickets.sold, tickets.stock), "the stock left its limits during the run".to_owned()),
-    };
-    Some(Tile { class: BAD.class, ..Tile::new(name, value, remark) })
-}
-
-fn revenue(result: &RunResult) -> Option<Tile> {
-    let sources = RunFacts::from(result).revenue_by_source();
-    let ((first, cents), others) = sources.split_first()?;
-    let differing = others.iter().filter(|(_, other)| other != cents).chunk_by(|(_, other)| *other);
-    let differing = differing
-        .into_iter()
-        .map(|(amount, same)| format!("{} by {}", money(amount), list(same.map(|(source, _)| source), "and")))
-        .join(" and ");
-    let is_violated = is_violated(result, &CheckName::Revenue);
-    let remark = match (differing.is_empty(), is_violated) {
-        (true, false) if others.is_empty() => format!("by {first}"),
-        (true, false) => format!("{} agree", list(sources.iter().map(|(source, _)| source), "and")),
-        (true, true) => "the totals agree, but their parts do not".to_owned(),
-        (false, _) => format!("by {first}, but {differing}"),
-    };
-    Some(Tile { class: if is_violated { BAD.class } else { "" }, ..Tile::new("Revenue", money(*cents), remark) })
-}
-
-fn throughput(result: &RunResult) -> Option<Tile> {
-    let load = &result.load;
-    Some(match &result.capacity {
-        Some(capacity) => {
-            let value = capacity.per_second.map_or_else(|| "–".to_owned(), |_| capacity.figure().in_cell());
-            Tile::new("Capacity", value, "operations of all kinds".to_owned()).showing(Metric::Capacity)
-        }
-        None => {
-            let (metric, per_second, basis) = load_lines::throughput(load)?;
-            Tile::new(if result.is_sale() { "Orders sold" } else { "Throughput" }, rate(per_second), basis).showing(metric)
+    let sold = tickets.sold_in_words;
+    let stock = count(tickets.stock);
+    Some(match tickets.health {
+        Health::Sound => Tile::new(NAME, format!("{sold} of {stock}"), tickets.sell_out.map(sell_out).unwrap_or_default()),
+        Health::Unproved => Tile::new(NAME, format!("{sold} of {stock}"), format!("on record, but {UNPROVED}")),
+        Health::LimitsLeft => Tile::bad(NAME, format!("{sold} of {stock}"), "the stock left its limits during the run".to_owned()),
+        Health::Harmed(harm) => Tile::bad(NAME, sold, format!("of {stock} on record, but {harm}")),
+        // The unsold tickets of other types would hide an oversell in the totals, so the tile leads with the excess.
+        Health::Oversold(over) => {
+            let [sold, stock] = [over.stock + over.excess, over.stock].map(count);
+            Tile::bad("Tickets oversold", count(over.excess), format!("{sold} of {stock} sold in {}", counted(over.types, "ticket type")))
         }
     })
 }
 
-fn errors(result: &RunResult) -> Option<Tile> {
-    let load = &result.load;
-    let (failed, ended) = load.failed_of_ended();
-    let shed = load.sale.map_or(load.shed, |sale| sale.counts.outcomes.shed);
-    let more = if shed > 0 { format!("; {} more were shed", count(shed)) } else { String::new() };
-    // The note below the table of operations says what this leaves out.
-    let in_sale = if load.left_out_of_shares().is_some() { " in the sale" } else { "" };
-    let cause = if failed > 0 { most_often(load) } else { String::new() };
-    let later = match load.failed_operations.saturating_sub(failed) {
-        0 => String::new(),
-        later => format!("; {} failed afterwards", count(later)),
+fn revenue(facts: Facts<'_>) -> Option<Tile> {
+    let revenue = facts.revenue()?;
+    let ((first, cents), others) = revenue.sources.split_first()?;
+    let differing = others.iter().filter(|(_, other)| other != cents).chunk_by(|(_, other)| *other);
+    let differing = differing
+        .into_iter()
+        .map(|(amount, same)| format!("{} by {}", money(amount), list(same.map(|(source, _)| source.name()), "and")))
+        .join(" and ");
+    let remark = match (differing.is_empty(), revenue.is_violated) {
+        (true, false) if others.is_empty() => format!("by {}", first.name()),
+        (true, false) => format!("{} agree", list(revenue.sources.iter().map(|(source, _)| source.name()), "and")),
+        (true, true) => "the totals agree, but their parts do not".to_owned(),
+        (false, _) => format!("by {}, but {differing}", first.name()),
     };
+    Some(Tile { class: if revenue.is_violated { BAD.class } else { "" }, ..Tile::new("Revenue", money(*cents), remark) })
+}
+
+fn throughput(facts: Facts<'_>) -> Option<Tile> {
+    if let Some(capacity) = facts.capacity() {
+        let value = capacity.per_second.map_or_else(|| "–".to_owned(), |_| capacity.figure().in_cell());
+        return Some(Tile::new("Capacity", value, "operations of all kinds".to_owned()).showing(Metric::Capacity));
+    }
+    let throughput = facts.throughput()?;
+    let name = if facts.is_sale() { "Orders sold" } else { "Throughput" };
+    Some(Tile::new(name, rate(throughput.per_second), basis(&throughput)).showing(throughput.metric))
+}
+
+fn errors(facts: Facts<'_>) -> Tile {
+    let failures = facts.failures();
+    // The note below the table of operations says what this leaves out.
+    let in_sale = if failures.scope.is_some() { " in the sale" } else { "" };
+    let mut clauses =
+        vec![format!("{} of {}{in_sale} failed{}", count(failures.failed), counted(failures.ended, "operation"), failures.cause)];
+    if failures.shed > 0 {
+        clauses.push(format!("{} more were shed", count(failures.shed)));
+    }
+    if failures.later > 0 {
+        clauses.push(format!("{} failed afterwards", count(failures.later)));
+    }
     // The error rate doesn't count orders that succeeded after a retry, so the tile mentions the retries.
-    let resent = load_lines::resent(result).map(|resent| format!("; {resent} resent")).unwrap_or_default();
-    let remark = format!("{} of {}{in_sale} failed{cause}{more}{later}{resent}", count(failed), counted(ended, "operation"));
-    let tile =
-        Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
+    clauses.extend(facts.delays().resent_transactions.map(|resent| format!("{} resent", counted(resent, "transaction"))));
+    let value = failures.share.map_or_else(|| "–".to_owned(), precise_percent);
     // Errors violate no guarantee, but a green verdict must not hide them.
-    Some(Tile { class: if load.failed_operations + load.shed > 0 { ERRORS } else { "" }, ..tile })
+    let class = if facts.series().has_unserved { ERRORS } else { "" };
+    Tile { class, ..Tile::new("Error rate", value, clauses.join("; ")).showing(Metric::FailedShare) }
 }
 
-fn latency(result: &RunResult) -> Option<Tile> {
-    let line = result.measured_main(Clock::Response)?;
-    let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
-    let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
+fn latency(facts: Facts<'_>) -> Option<Tile> {
+    let line = facts.main_latency()?;
     let refusals = if line.unmeasured.sold_out > 0 { "; sold-out responses are left out" } else { "" };
-    let held =
-        load_lines::longest_hold(result).map(|(_, held)| format!("; includes holds by ticketcd of up to {}", milliseconds(held * 1e3)));
-    let held = held.unwrap_or_default();
+    let held = facts.delays().longest_hold.map(|(_, held)| format!("; includes holds by ticketcd of up to {}", milliseconds(held * 1e3)));
     let name = format!("{} latency, p99", capitalized(&operation_title(line.operation)));
-    Some(Tile::new(&name, p99, format!("p50 {p50}{refusals}{held}")).showing(metric))
+    Some(Tile::of_latency(&name, line, &format!("{refusals}{}", held.unwrap_or_default())))
 }
 
-fn write_outage(result: &RunResult) -> Option<Tile> {
-    let whole = &result.availability.as_ref()?.whole;
-    // Buyers also stop writing while they think or hold a lock, so a gap in a sale needs a sign that the cluster was in trouble.
-    let is_calm = result.faults.is_empty() && whole.failed_requests == 0 && whole.without_leader().is_none();
-    let outage = whole.write_outage.filter(|outage| !is_calm || !result.is_sale() && outage.seconds >= STALL_SECONDS)?;
-    let remark = format!("as the clients saw it, from {}", seconds(result.load.began_seconds + outage.start_seconds));
-    Some(Tile::new("Longest write outage", outage.length_in(result.was_slowed())?, remark).showing(Metric::Outage(Access::Write)))
+fn write_outage(facts: Facts<'_>) -> Option<Tile> {
+    let (outage, began) = facts.availability()?.write_outage?;
+    let remark = format!("as the clients saw it, from {}", seconds(began));
+    Some(Tile::new("Longest write outage", outage.length()?, remark).showing(Metric::Outage(Access::Write)))
 }
 
-fn watch_latency(result: &RunResult) -> Option<Tile> {
-    let line = result.latency.iter().find(|line| line.operation == Timed::Delivery(None)).filter(|_| result.tickets.is_none())?;
-    let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
-    let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
-    let source = if result.watchers.is_none() { format!("; acknowledged writes, on {OWN_WATCHES}") } else { String::new() };
-    Some(Tile::new("Watch latency, p99", p99, format!("p50 {p50}{source}")).showing(metric))
+fn watch_latency(facts: Facts<'_>) -> Option<Tile> {
+    let latency = facts.watch_latency().filter(|_| facts.tickets().is_none())?;
+    let source = if latency.is_of_own_watches { format!("; acknowledged writes, on {OWN_WATCHES}") } else { String::new() };
+    Some(Tile::of_latency("Watch latency, p99", latency.line, &source))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::deciding::result::TicketsResult;
+    use crate::deciding::result::{RunResult, TicketsResult};
 
     #[test]
     fn every_row_of_tiles_is_full() {
@@ -227,6 +213,6 @@ mod tests {
         let sale = TicketsResult { stock: 10, sold: 6, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 };
         let mut result = RunResult { tickets: Some(sale), ..RunResult::default() };
         result.load.warm_up.cancelled = 4;
-        assert_eq!(tickets(&result).unwrap().remark, "sold out at one point");
+        assert_eq!(tickets(Facts::from(&result)).unwrap().remark, "sold out at one point");
     }
 }

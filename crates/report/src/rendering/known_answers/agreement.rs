@@ -12,7 +12,7 @@ use crate::deciding::result::RunResult;
 use crate::measuring::latency::Clock;
 use crate::measuring::operations::OutcomeCounts;
 use crate::numbers::rate;
-use crate::rendering::facts::Verbosity;
+use crate::rendering::findings::Verbosity;
 use crate::rendering::{comparison, export, summary};
 use crate::testing::figures;
 

@@ -20,7 +20,8 @@ use crate::measuring::disk_latency::BucketBounds;
 use crate::measuring::failure_causes::FailureCause;
 use crate::measuring::latency::{Clock, Timed};
 use crate::measuring::member_remarks::{Evidence, RemarkKind};
-use crate::rendering::{export, summary};
+use crate::rendering::summary;
+use crate::writing::export;
 
 const SECOND: Nanos = 1_000 * MS;
 

@@ -22,7 +22,7 @@ use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::coverage::Guarantee;
 use crate::measuring::orders::OrderCounts;
-use crate::rendering::facts::Verbosity;
+use crate::rendering::findings::Verbosity;
 use crate::rendering::matrix::MatrixRow;
 use crate::rendering::summary;
 use crate::testing::figures;

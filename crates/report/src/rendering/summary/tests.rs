@@ -7,6 +7,7 @@ use ticketcd_judge::core::verdict::{Finding, Verdict};
 
 use super::*;
 use crate::deciding::build::describe;
+use crate::deciding::result::RunResult;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::statistics::{LoadResult, RejectedOrders, WarmUpResult};

@@ -10,7 +10,7 @@ use ticketcd_judge::shop::oversell::{TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD
 use super::*;
 use crate::deciding::build::describe;
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
-use crate::deciding::result::{MemberResult, TicketsResult};
+use crate::deciding::result::{MemberResult, RunResult, TicketsResult};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
 use crate::measuring::latency::{Clock, PercentileDistribution, PercentilePoint, Statistic, Timed};
 use crate::measuring::leadership::LeaderPeriod;
@@ -44,7 +44,8 @@ fn result() -> RunResult {
     let fault = FaultResult {
         kind: "kill".into(),
         target: "leader".to_owned(),
-        aim: Some("leader m1".to_owned()),
+        name: "kill leader m1".to_owned(),
+        is_aimed_at_leader: true,
         members: vec!["m1".to_owned()],
         start_seconds: Some(4.6),
         end_seconds: Some(6.4),
@@ -100,7 +101,7 @@ fn result() -> RunResult {
 }
 
 fn page(result: &RunResult) -> String {
-    Page::new(result, &[], None, None).to_string()
+    Page::new(result.into(), &[], None).to_string()
 }
 
 /// Asserts that the page has all of these parts, in this order.

@@ -7,7 +7,7 @@ use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::known_bugs::KnownBug;
 
 use super::shop::seller;
-use super::{Cause, Conclusion};
+use super::{Cause, Conclusion, Culprit};
 use crate::deciding::blame::fails_the_run;
 use crate::deciding::blame::harm::Harms;
 use crate::deciding::blame::shop::{is_seller_cleared, root_causes};
@@ -29,39 +29,41 @@ const CHECKS_OF_RESPONSES: [CheckName; 8] = [
 const CHECKS_OF_DATA: [CheckName; 2] = [CheckName::Replicas, CheckName::Authorship];
 
 /// The conclusion if the whole cluster went back in time. Every check fails then, but that need not be a bug of etcd.
-pub(super) fn rollback(result: &RunResult) -> Option<Conclusion<'static>> {
-    let (rollback, harms) = (result.rollback.as_ref()?.sentence(), Harms::of(result));
+pub(super) fn rollback(result: &RunResult, harms: &Harms<'_>) -> Option<Conclusion<'static>> {
+    let rollback = result.rollback.as_ref()?.sentence();
     let find_out = "Find out whether the cluster was restored from a snapshot or lost its data during the run.";
     let Some(harm) = harms.all() else {
         return Some(Conclusion { headline: rollback, advice: vec![find_out.to_owned()], ..Conclusion::default() });
     };
     // Nobody else can have restored members that the run started.
     let (cause, advice) = if result.members.iter().any(|member| member.log.is_some()) {
-        (fault(result, &harms, "it lost writes that it had acknowledged"), REPORT_IT)
+        (fault(result, harms, "it lost writes that it had acknowledged"), REPORT_IT)
     } else {
         ("The whole cluster went back to an earlier state.".to_owned(), find_out)
     };
-    let details = [rollback].into_iter().chain(doubt(result, &harms)).collect();
-    Some(Conclusion { headline: format!("{harm} {cause}"), details, advice: vec![advice.to_owned()], ..Conclusion::default() })
+    let conclusion = Conclusion { headline: format!("{harm} {cause}"), advice: vec![advice.to_owned()], ..Conclusion::default() };
+    Some(conclusion.with_details([rollback].into_iter().chain(doubt(result, harms))))
 }
 
 /// None without causes. `guarantee` is what etcd broke, if that can have led to the violations `of_shop`.
 pub(super) fn conclude<'run>(
     result: &'run RunResult,
+    harms: &Harms<'run>,
     mut causes: Vec<Cause<'run>>,
     guarantee: Option<&str>,
     of_shop: &[Cause<'run>],
 ) -> Option<Conclusion<'run>> {
-    let (first, store, harms) = (*causes.first()?, store(result), Harms::of(result));
+    let first = *causes.first()?;
+    let store = store(result);
     let crash = crash(&first);
     let violation = match &crash {
         Some(crash) => format!("{store} crashed: {crash}"),
         None => format!("{store} violated a guarantee. {}", first.meaning()),
     };
-    let (headline, details) = match (harms.all(), guarantee) {
+    let (headline, details): (_, Vec<_>) = match (harms.all(), guarantee) {
         (Some(harm), Some(guarantee)) => {
             let crashed = crash.map(|crash| format!("{store} also crashed: {crash}"));
-            (format!("{harm} {}", fault(result, &harms, guarantee)), doubt(result, &harms).into_iter().chain(crashed).collect())
+            (format!("{harm} {}", fault(result, harms, guarantee)), doubt(result, harms).into_iter().chain(crashed).collect())
         }
         (Some(harm), None) => {
             let doubt = format!("That alone does not explain the harm, so its cause may be in {} or in etcd.", seller(result));
@@ -81,14 +83,15 @@ pub(super) fn conclude<'run>(
     let is_root = |harm: &Cause<'_>| roots.iter().any(|root| root.group.kind == harm.group.kind);
     let shown = harms.causes().filter(is_root).min_by_key(|harm| harm.example.table.is_none());
     match shown {
-        Some(harm) if harm.example.table.is_some() && first.is_ignored_compare() && is_seller_cleared(&harms, result) => {
+        Some(harm) if harm.example.table.is_some() && first.is_ignored_compare() && is_seller_cleared(harms, result) => {
             causes[0].example = harm.example
         }
         _ => causes = shown.into_iter().chain(causes).collect(),
     }
-    let details = result.rollback.iter().map(|rollback| rollback.sentence()).chain(details).collect();
+    let details = result.rollback.iter().map(|rollback| rollback.sentence()).chain(details);
     let advice = Vec::from_iter(is_new.then(|| REPORT_IT.to_owned()));
-    Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
+    let culprit = Some(Culprit::Store { matches_known_bug: !known.is_empty() });
+    Some(Conclusion { headline, blame, culprit, causes, advice, ..Conclusion::default() }.with_details(details))
 }
 
 fn store(result: &RunResult) -> &'static str {

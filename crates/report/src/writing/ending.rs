@@ -7,6 +7,7 @@ use ticketcd_history::run_file;
 use crate::deciding::build::ReportError;
 use crate::deciding::result::with_escaped_text;
 use crate::deciding::stored::{FILE_BYTES_MAX, read_matrix, read_result};
+use crate::facts::Facts;
 use crate::rendering::ending::Ending;
 use crate::rendering::files::{JUNIT, SUMMARY, write_file};
 use crate::rendering::{junit, matrix_page};
@@ -18,7 +19,7 @@ impl Ending {
     /// When a file cannot be written.
     pub fn record(&self, directory: &Path) -> Result<(), ReportError> {
         let suites = match read_result(directory).map(|result| with_escaped_text(&result)) {
-            Some(result) => vec![junit::suite_of_run(&result.scenario, &result)],
+            Some(result) => vec![junit::suite_of_run(&result.scenario, Facts::from(&result))],
             None => read_matrix(directory).map(|matrix| matrix_page::junit_suites(directory, &matrix)).unwrap_or_default(),
         };
         let junit = self.junit_with(suites);

@@ -7,18 +7,23 @@ use ticketcd_judge::program::kinds;
 use ticketcd_judge::shop::oversell::{self, NEGATIVE_STOCK, OVERSOLD};
 use ticketcd_judge::shop::{answers, conservation, ledger, revenue};
 
-use super::{Cause, Conclusion};
+use super::{Cause, Conclusion, Culprit};
 use crate::deciding::blame::harm::Harms;
 use crate::deciding::blame::shop::{Doubt, Mistake};
 use crate::deciding::result::{RunResult, groups, kind_of};
+use crate::facts::Facts;
 use crate::numbers::counted;
-use crate::rendering::program;
 use crate::table::capitalized;
 
 /// None without causes.
-pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, doubt: Option<Doubt<'_>>) -> Option<Conclusion<'run>> {
+pub(super) fn conclude<'run>(
+    result: &'run RunResult,
+    harms: &Harms<'run>,
+    causes: Vec<Cause<'run>>,
+    doubt: Option<Doubt<'_>>,
+) -> Option<Conclusion<'run>> {
     let first = causes.first()?;
-    let headline = Harms::of(result).worst().unwrap_or_else(|| first.meaning());
+    let headline = harms.worst().unwrap_or_else(|| first.meaning());
     let seller = seller(result);
     if let Some(doubt) = doubt {
         let doubt = match doubt {
@@ -40,8 +45,10 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     // Lost updates leave too much stock, so a negative stock shows a second mistake.
     let negative = groups(&result.checks).map(Cause::new).find(|cause| cause.is(&NEGATIVE_STOCK) && cause.is_from_outside(result));
     let negative = negative.map(|cause| format!("The stock of {} ended below zero.", counted(cause.group.count, "ticket type")));
-    let details = is_split.then(|| later.to_owned()).into_iter().chain(negative.filter(|negative| !headline.contains(negative))).collect();
-    Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
+    let is_in_headline = harms.causes().next().is_some_and(|worst| worst.is(&NEGATIVE_STOCK));
+    let details = is_split.then(|| later.to_owned()).into_iter().chain(negative.filter(|_| !is_in_headline));
+    let culprit = Some(if built_in_strategy(result).is_some() { Culprit::Strategy } else { Culprit::UsersCode });
+    Some(Conclusion { headline, blame, culprit, causes, advice, ..Conclusion::default() }.with_details(details))
 }
 
 pub(super) fn seller(result: &RunResult) -> String {
@@ -74,7 +81,7 @@ fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str
                                        sends a response without knowing the outcome, remove it from shop.buy.refused.";
     const PRICES: &str = "Charge and record the price of each ticket type times its quantity.";
     // The responses don't show why a shop sold too much. Only its requests to etcd can show that it lacks a compare.
-    let has_lost_update = program::warnings(result).iter().any(|group| group.is(&kinds::LOST_UPDATE));
+    let has_lost_update = Facts::from(result).warnings().iter().any(|warning| warning.group.is(&kinds::LOST_UPDATE));
     let unless_lost_update =
         |advice| if has_lost_update { "Write the stock only if its mod_revision is unchanged since you read it." } else { advice };
     let oversold = "No lost update was found. Look for an order that bypasses the stock check, or for a write that refills the stock. If \

@@ -1,45 +1,36 @@
-//! What came of a run, in the words of every output: what was found, and what the checks saw.
+//! What the checks found and what they saw, in the words of every output.
 
 use std::collections::BTreeSet;
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Known;
 use ticketcd_base::terminal::Screen;
-use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
-use ticketcd_judge::etcd::serializable::{self, READS_JUDGED, READS_STALE};
+use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding};
 use ticketcd_judge::known_bugs::KnownBug;
 use ticketcd_judge::shop::answers::FALSE_SOLD_OUT;
 
-use crate::deciding::result::{RunResult, groups};
-use crate::deciding::waivers;
-use crate::numbers::{count, counted, times};
+use crate::deciding::result::groups;
+use crate::facts::Facts;
+use crate::facts::checks::Check;
+use crate::numbers::{count, times};
 use crate::rendering::evidence_phrases::evidence;
 use crate::table::Table;
 
 /// Longest explanation of one anomaly, in lines.
 const EXPLANATION_LINES_MAX: usize = 14;
 
-/// How many reads of a run were stale and allowed to be, if any was.
-pub fn stale_reads(checks: &[Finding]) -> Option<String> {
-    let finding = checks.iter().find(|finding| finding.is(&serializable::CHECK) && finding.verdict == Verdict::Pass)?;
-    let [stale, all] = [&READS_STALE, &READS_JUDGED].map(|reads| finding.count(reads).unwrap_or_default());
-    let remark = finding.reason.as_deref().unwrap_or_default();
-    (stale > 0).then(|| format!("{} of {} were stale. {remark}", count(stale), counted(all, "read")))
-}
-
 /// The checks and the objectives, each with its reason or its evidence, for Markdown.
-pub(crate) fn checks(result: &RunResult) -> Table {
+pub(crate) fn checks(facts: Facts<'_>) -> Table {
     let mut table = Table::new(&["check", "!verdict", "evidence"]).named("checks");
-    for finding in &result.checks {
-        let outcome = waivers::outcome(finding, &result.known);
+    for Check { finding, outcome, .. } in facts.checks() {
         let evidence = Some(evidence(finding).join(", ")).filter(|evidence| !evidence.is_empty());
         let remarks = finding.reason.iter().chain(&evidence).join("\n");
         table.row(outcome.1.class, String::new(), [finding.name.clone(), outcome.markdown(), remarks]);
     }
-    for check in &result.coverage.not_checked {
+    for check in facts.not_checked() {
         table.row("", String::new(), [check.name.clone(), "not checked".to_owned(), check.reason.clone()]);
     }
-    for objective in &result.objectives {
+    for objective in facts.objectives() {
         let outcome = objective.outcome.shown();
         table.row(outcome.1.class, String::new(), ["objective".to_owned(), outcome.markdown(), objective.sentence.clone()]);
     }

@@ -8,6 +8,14 @@ use crate::deciding::build::describe;
 use crate::deciding::result::{TicketsResult, with_escaped_text};
 use crate::testing::{finding, found_by_ledger};
 
+fn conclusion(result: &RunResult) -> Conclusion<'_> {
+    Facts::from(result).conclusion()
+}
+
+fn headline(result: &RunResult) -> String {
+    conclusion(result).headline
+}
+
 /// A finding with one anomaly of each of these kinds; a pass if there are none.
 fn found(name: &str, kinds: &[&str], evidence: &[(&str, u64)]) -> Finding {
     let anomalies: Vec<_> = kinds.iter().flat_map(|kind| found_by_ledger(kind, "It happened.").anomalies).collect();

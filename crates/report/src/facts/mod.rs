@@ -1,0 +1,51 @@
+//! What there is to say about a run, as types. Each question is decided here once, and the outputs only choose and word the answers.
+//!
+//! [`Facts`] keeps the result to itself, so an output cannot decide anything again. Each file adds the methods for one subject.
+
+pub(crate) mod checks;
+pub mod conclusion;
+pub(crate) mod diagnosis;
+pub(crate) mod faults;
+pub(crate) mod incidents;
+pub(crate) mod latency;
+pub(crate) mod load;
+pub(crate) mod members;
+pub(crate) mod sale_picture;
+pub(crate) mod setup;
+pub(crate) mod tickets;
+pub(crate) mod timeline;
+pub(crate) mod verdict;
+
+use crate::deciding::comparison::side::Run;
+use crate::deciding::result::{RunResult, with_escaped_text};
+
+/// The facts of one run. Times in them count from the start of the run, unless their name says otherwise.
+#[derive(Clone, Copy)]
+pub struct Facts<'run> {
+    result: &'run RunResult,
+}
+
+impl<'run> From<&'run RunResult> for Facts<'run> {
+    fn from(result: &'run RunResult) -> Self {
+        Self { result }
+    }
+}
+
+impl<'run> From<&'run Run> for Facts<'run> {
+    fn from(run: &'run Run) -> Self {
+        Self { result: &run.result }
+    }
+}
+
+/// A run that was read from its directory, with its text escaped for people.
+pub(crate) struct StoredRun(RunResult);
+
+impl StoredRun {
+    pub(crate) fn new(result: RunResult) -> Self {
+        Self(with_escaped_text(&result))
+    }
+
+    pub(crate) fn facts(&self) -> Facts<'_> {
+        Facts::from(&self.0)
+    }
+}
