@@ -10,6 +10,7 @@ use ticketcd_base::settings::metric::{Metric, UnknownMetric};
 use ticketcd_report::comparison::{self, GateRule, Mismatch};
 use ticketcd_report::ending::Ending;
 
+use super::check::rebuild;
 use super::exit::CodeMeaning;
 use super::vary::full_key;
 use super::{Exit, Failure, cannot_write, print_as, shown};
@@ -87,8 +88,8 @@ fn compare(args: &Args) -> Result<Exit, Failure> {
         let flag = flag.display();
         return Err(Failure::Usage(format!("{flag} is read as a run directory: flags come before the `--`")));
     }
-    let baseline = comparison::read(&args.baseline).map_err(Failure::usage)?;
-    let candidate = comparison::read(&args.candidate).map_err(Failure::usage)?;
+    let baseline = comparison::read(&args.baseline, &rebuild).map_err(Failure::usage)?;
+    let candidate = comparison::read(&args.candidate, &rebuild).map_err(Failure::usage)?;
     let varied = varied_keys(&args.vary);
     let rule = args.gate.map(|threshold| GateRule { threshold, metrics: args.metric.clone() });
     let comparison =

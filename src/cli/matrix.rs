@@ -9,10 +9,10 @@ use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::Target;
 use ticketcd_base::terminal::note;
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_report::index::read_matrix;
 use ticketcd_report::is_plain_name;
 use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting, best_two, render};
 use ticketcd_report::numbers::count;
+use ticketcd_report::read_matrix;
 
 use super::ending::record_failure;
 use super::output::Judged;

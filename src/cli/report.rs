@@ -104,7 +104,8 @@ fn is_directory_of_runs(path: &Path) -> bool {
 }
 
 fn write_matrix(directory: &Path) -> Result<PathBuf, Failure> {
-    matrix_page::write_page(directory).map_err(|error| Failure::NotCarriedOut(format!("cannot write the page of the matrix: {error}")))
+    matrix_page::write_page(directory, &super::check::rebuild)
+        .map_err(|error| Failure::NotCarriedOut(format!("cannot write the page of the matrix: {error}")))
 }
 
 fn write_index(directory: &Path) -> Result<PathBuf, Failure> {

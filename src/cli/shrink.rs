@@ -12,7 +12,7 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::note;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::known_bugs::KnownBug;
-use ticketcd_report::index;
+use ticketcd_report::Stored;
 use ticketcd_report::numbers::counted;
 use tokio_util::sync::CancellationToken;
 
@@ -69,7 +69,8 @@ pub(super) async fn shorten(
     let refused = |reason: String| Failure::Usage(format!("cannot shrink {name}: {reason}"));
     let info = RunDir::new(directory).read_info().map_err(|error| refused(error.to_string()))?;
     let seed = info.seed;
-    let result = index::read_result(directory).ok_or_else(|| refused("it has no result.json; `ticketcd report` writes it".to_owned()))?;
+    let unreadable = |error| refused(format!("{error}; `ticketcd report` writes it again"));
+    let result = Stored::read(directory, &super::check::rebuild).map_err(unreadable)?.into_result();
     let scenario = recorded::scenario(directory, info, None, consent).await?;
     let fitting = findings(&result, &scenario).into_iter().filter(|found| !found.is_waived && kind.is_none_or(|kind| kind == found.kind));
     let wanted = fitting.max_by_key(|found| found.count).ok_or_else(|| match kind {

@@ -309,8 +309,7 @@ fn copy_for_comparison(directory: &Path, names: &[&str]) {
         result["started"] = format!("2026-01-01T00:00:0{index}Z").into();
         // Other tests run beside it, and two seconds are little evidence; neither is what a comparison is documented with.
         (result["verdict"], result["exit_code"]) = ("pass".into(), 0.into());
-        // Missing fields have their defaults.
-        result.as_object_mut().unwrap().remove("resources");
+        result["resources"] = serde_json::to_value(ticketcd_report::RunResult::default().resources).unwrap();
         result["load"].as_object_mut().unwrap().remove("steady_state");
         fs::write(to.join("result.json"), serde_json::to_vec(&result).unwrap()).unwrap();
     }

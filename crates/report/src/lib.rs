@@ -33,7 +33,7 @@ pub use deciding::build;
 pub use deciding::build::{Report, ReportError, build};
 pub use deciding::matrix::matrix_schema;
 pub use deciding::result::{RunResult, RunVerdict, result_schema, with_escaped_text};
-pub use deciding::stored::is_plain_name;
+pub use deciding::stored::{Rebuild, Stored, is_plain_name, read_matrix};
 pub use facts::{Facts, conclusion};
 pub use measuring::fault_name::fault_name;
 pub use rendering::files::PAGE;

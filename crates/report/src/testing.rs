@@ -16,6 +16,11 @@ use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::figure::{Figure, Precision, Timeout};
 use crate::measuring::latency::{LatencyLine, grants_per_second};
 
+/// For results that a test has made up, and that have no history.
+pub(super) fn never_rebuilt(_: &std::path::Path) -> Result<crate::Report, String> {
+    Err("it has no history".to_owned())
+}
+
 /// The value of each metric of the whole load, by name.
 pub(super) fn figures(result: &RunResult) -> BTreeMap<&str, f64> {
     result.figures.of_whole_load().map(|(name, figure)| (name, figure.value)).collect()

@@ -71,6 +71,13 @@ pub(super) fn build_report(directory: &Path, memory: Option<Memory>, verb: &str)
     Memory::bound(memory, move || ticketcd_report::build(&path, scenario::terms))?.map_err(refused)
 }
 
+/// Judges a run again whose `result.json` an earlier version wrote.
+pub(super) fn rebuild(directory: &Path) -> Result<Report, String> {
+    let path = directory.to_owned();
+    let built = Memory::bound(None, move || ticketcd_report::build(&path, scenario::terms)).map_err(|failure| failure.to_string())?;
+    built.map_err(|error| error.to_string())
+}
+
 /// Most runs that are listed; a directory may have hundreds.
 const RUNS_MAX: usize = 8;
 

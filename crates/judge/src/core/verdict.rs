@@ -182,7 +182,7 @@ pub struct AnomalyGroup {
     /// The same for programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// Whether they count against the run, and why. Warnings about a program and results of earlier versions have none.
+    /// Whether they count against the run, and why. Warnings about a program have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standing: Option<Standing>,
     /// The defect of etcd that they match, on a release that has it: `etcd#22294`. They still count as violations; a

@@ -31,6 +31,7 @@ use crate::deciding::result::{MemberResult, ReleaseResult, RunResult, RunVerdict
 use crate::deciding::terms::Terms;
 use crate::measuring::buyer_names::BuyerNames;
 use crate::measuring::figures::Figures;
+use crate::measuring::latency::write_log;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::statistics::Statistics;
 
@@ -68,6 +69,12 @@ pub struct Report {
 }
 
 impl Report {
+    /// Writes the content of `latency.hlog`.
+    pub(crate) fn write_latency_log(&self, output: impl std::io::Write) -> std::io::Result<()> {
+        let statistics = &self.statistics;
+        write_log(output, &statistics.samples, statistics.timeline.load().as_ref(), self.result.load.sold > 0)
+    }
+
     /// A Raft term in which the members reported two different leaders, if there was one.
     pub fn term_with_two_leaders(&self) -> Option<u64> {
         self.statistics.timeline.leadership.term_with_two_leaders()

@@ -21,7 +21,6 @@ pub struct ObjectiveResult {
     /// It had to be more than this, as in the scenario.
     pub above: Option<String>,
     /// The operations that it had to be computed from, at least.
-    #[serde(default)]
     pub operations_min: Option<u32>,
     /// What it was; none when it could not be measured. For a percentile of disk writes, this is the upper bound of its bucket.
     pub measured: Option<f64>,
@@ -30,10 +29,8 @@ pub struct ObjectiveResult {
     pub bucket: Option<BucketBounds>,
     /// Whether the true value may be any amount higher, because operations timed out, were shed or did not finish,
     /// because something was still going on when measuring ended, or because a member could not be measured.
-    #[serde(default)]
     pub is_lower_bound: bool,
     /// How many operations it was computed from; none when it could not be measured.
-    #[serde(default)]
     pub operations: Option<u64>,
     /// What that is counted in.
     pub unit: Unit,

@@ -93,7 +93,6 @@ pub struct RunResult {
     /// Version of the tool that judged.
     pub tool_version: String,
     /// How the tool that made the load was built; none where that was not recorded.
-    #[serde(default)]
     pub tool_profile: Option<Profile>,
     /// Version of etcd. Where members ran several, all of them with their members: `3.6.17 (m1, m2), 3.7.4 (m3)`. For a store
     /// that is not etcd: `API 3.6.11 (compatible store)`.
@@ -130,40 +129,30 @@ pub struct RunResult {
     /// How much load there was.
     pub load: LoadResult,
     /// What its clients could get done: outages and failed requests. None when the counted load sent no request.
-    #[serde(default)]
     pub availability: Option<LoadAvailability>,
     /// What limited it.
-    #[serde(default)]
     pub limited_by: LimitResult,
     /// What the members and this machine were busy with meanwhile.
-    #[serde(default)]
     pub resources: ResourcesResult,
     /// How long operations took.
     pub latency: Vec<LatencyLine>,
     /// The same in full: for the steady phase of every kind of operation, and around each fault of the most important one.
-    #[serde(default)]
     #[serde(rename = "spectra")]
     pub distributions: Vec<PercentileDistribution>,
     /// The counted load, second by second. A load of more than 65 minutes has at most 600 longer intervals.
-    #[serde(default)]
     pub series: Vec<SecondResult>,
     /// The latency at each member, and each member's figures over time.
-    #[serde(default)]
     pub member_figures: Vec<MemberFigures>,
     /// What stands out about the members: a slow one, slow disks, or a database or memory that keeps growing.
-    #[serde(default)]
     pub member_remarks: Vec<MemberRemark>,
     /// Whether memory, database size or latency drifted; none for a load of less than 30 minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drift: Option<DriftResult>,
     /// Elections that produced a leader in the measurement window; none if no member ever reported a leader.
-    #[serde(default)]
     pub leader_changes: Option<u64>,
     /// The stock of the events that sold most, over time.
-    #[serde(default)]
     pub stock: Vec<EventStock>,
     /// Who led the cluster, in order of time. Between two periods it had no leader.
-    #[serde(default)]
     pub leadership: Vec<LeaderPeriod>,
     /// When members were down, paused, partitioned or unresponsive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -183,15 +172,13 @@ pub struct RunResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<CapacityResult>,
     /// The objectives of the scenario, and what was measured.
-    #[serde(default)]
     pub objectives: Vec<ObjectiveResult>,
     /// The known bugs of the scenario, and the state of their waivers.
-    #[serde(default)]
     pub known: Vec<WaiverResult>,
     /// The parts of the verdict, where the load was a user's program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<ProgramResult>,
-    /// Every fault, objective and amount of load that was requested, and whether it was tested. Results of earlier versions lack it.
+    /// Every fault, objective and amount of load that was requested, and whether it was tested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requested: Vec<Requested>,
     /// The first write that was acknowledged while faults separated its member from the majority.
@@ -200,7 +187,6 @@ pub struct RunResult {
     /// What was checked.
     pub checks: Vec<Finding>,
     /// Which guarantees the run exercised under which faults, and which it did not.
-    #[serde(default)]
     pub coverage: Coverage,
     /// What the watchers of the workload `kv` received; none if it has no watchers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -350,13 +336,18 @@ impl RunResult {
 
     /// When the run began, by UTC: `2026-11-22 18:00:00`.
     pub(crate) fn started_at(&self) -> String {
-        self.started.parse::<DateTime<Utc>>().map_or_else(|_| self.started.clone(), |at| at.format("%F %T").to_string())
+        started_at(&self.started)
     }
 
     /// The latency of the most important operation over the whole counted load, on one clock.
     pub fn measured_main(&self, clock: Clock) -> Option<&LatencyLine> {
         main_line(&self.latency, &Period::Steady, clock)
     }
+}
+
+/// The time at which a run started, to the second.
+pub(crate) fn started_at(started: &str) -> String {
+    started.parse::<DateTime<Utc>>().map_or_else(|_| started.to_owned(), |at| at.format("%F %T").to_string())
 }
 
 /// The receipts, with the purchases that no buyer of the run has a receipt for.

@@ -27,7 +27,6 @@ pub struct MetricSpread {
     /// The probability with which such an interval holds that median, from 0 to 1: at least 0.95 from six runs on, 0 of one run.
     pub confidence: f64,
     /// Whether the figure of any run is a lower bound, so that the true median and interval may be higher.
-    #[serde(default)]
     pub is_lower_bound: bool,
 }
 

@@ -1,31 +1,169 @@
-//! Reads the results that earlier runs and matrices left in their directories.
+//! Reads the results that runs and matrices left in their directories.
+//!
+//! Files of earlier versions are upgraded here, in memory, so that no other code needs to know about them. An old `result.json` is
+//! made anew from the run's history. An old `matrix.json` gets the fields that it lacks, and then its rows from its runs.
 
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use ticketcd_history::io_reason;
+use ticketcd_history::names::StrategyName;
 use ticketcd_history::run_file;
 
+use crate::deciding::build::Report;
 use crate::deciding::matrix::{MATRIX, MatrixResult, MatrixRow};
-use crate::deciding::result::RunResult;
+use crate::deciding::result::{RunResult, RunVerdict};
+use crate::measuring::figure::Unmeasured;
+use crate::measuring::latency::LatencyLine;
+use crate::measuring::statistics::LoadResult;
 
 /// Largest file of a run or a matrix that is read, bytes.
 pub(crate) const FILE_BYTES_MAX: u64 = 256 << 20;
 
+const RESULT: &str = "result.json";
+
+/// Judges the history in a run directory, or says why it can't.
+pub type Rebuild<'a> = &'a dyn Fn(&Path) -> Result<Report, String>;
+
+/// A run's result cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum StoredError {
+    #[error("cannot read {}: {}", .path.display(), io_reason(.error))]
+    Unreadable { path: PathBuf, error: io::Error },
+    #[error("{} does not have the shape that ticketcd writes", .path.display())]
+    Malformed { path: PathBuf },
+    #[error("{} was written by another version of ticketcd, so the run has to be judged again: {reason}", .path.display())]
+    NotRebuilt { path: PathBuf, reason: String },
+}
+
+/// The result of a stored run, as this version writes it.
+pub enum Stored {
+    Current(Box<RunResult>),
+    Rebuilt(Box<Report>),
+}
+
+impl Stored {
+    /// Reads the result in a run directory.
+    ///
+    /// # Errors
+    /// When it is missing or damaged, or is old and the history cannot be judged.
+    pub fn read(directory: &Path, rebuild: Rebuild<'_>) -> Result<Self, StoredError> {
+        let path = directory.join(RESULT);
+        let bytes = match run_file::read(directory, RESULT, FILE_BYTES_MAX) {
+            Ok(bytes) => bytes,
+            Err(error) => return Err(StoredError::Unreadable { path, error: error.into() }),
+        };
+        if let Ok(result) = serde_json::from_slice(&bytes) {
+            return Ok(Self::Current(result));
+        }
+        if serde_json::from_slice::<Listing<Value, Value>>(&bytes).is_err() {
+            return Err(StoredError::Malformed { path });
+        }
+        rebuild(directory).map(|report| Self::Rebuilt(Box::new(report))).map_err(|reason| StoredError::NotRebuilt { path, reason })
+    }
+
+    pub fn into_result(self) -> RunResult {
+        match self {
+            Self::Current(result) => *result,
+            Self::Rebuilt(report) => report.result,
+        }
+    }
+}
+
+/// The result of a run that this version has written.
+pub(crate) fn read_result(directory: &Path) -> Option<RunResult> {
+    read(directory, RESULT)
+}
+
+/// What a list of runs shows of each. A directory may hold hundreds, so old ones are listed as they were stored, and not judged again.
+#[derive(Deserialize)]
+pub(crate) struct Listing<Load = LoadResult, Line = LatencyLine> {
+    pub(crate) verdict: RunVerdict,
+    pub(crate) started: String,
+    pub(crate) scenario: String,
+    pub(crate) strategy: StrategyName,
+    pub(crate) etcd_version: String,
+    pub(crate) seed: u64,
+    pub(crate) load: Load,
+    pub(crate) latency: Vec<Line>,
+}
+
+/// None if the directory has no result that can be read.
+pub(crate) fn read_listing(directory: &Path) -> Option<Listing> {
+    let Listing { verdict, started, scenario, strategy, etcd_version, seed, load, latency }: Listing<Value, Value> =
+        read(directory, RESULT)?;
+    let later = json!({
+        "per_second": 0, "p95_ms": 0, "mean_ms": 0, "stddev_ms": 0, "too_few_for": [], "at_least": [], "unmeasured": Unmeasured::default()
+    });
+    let latency = latency.into_iter().map(|line| completed(line, &later)).collect::<Option<_>>()?;
+    Some(Listing { verdict, started, scenario, strategy, etcd_version, seed, load: completed(load, &LoadResult::default())?, latency })
+}
+
 /// The matrix in this directory. None when it has no readable `matrix.json`.
 pub fn read_matrix(directory: &Path) -> Option<MatrixResult> {
-    read(directory, MATRIX)
+    read(directory, MATRIX).or_else(|| upgraded_matrix(read(directory, MATRIX)?))
 }
 
-/// The result of the run in a directory; `None` when there is none that can be read.
-pub fn read_result(directory: &Path) -> Option<RunResult> {
-    read(directory, "result.json")
+/// The matrix in this directory, and the result of each row's run if it can be read.
+pub(crate) fn read_matrix_and_runs(directory: &Path, rebuild: Rebuild<'_>) -> Option<(MatrixResult, Vec<Option<RunResult>>)> {
+    let is_old = read::<MatrixResult>(directory, MATRIX).is_none();
+    let mut matrix = read_matrix(directory)?;
+    let mut results = Vec::new();
+    for row in std::mem::take(&mut matrix.rows) {
+        // A matrix of someone else may name any directory.
+        let stored = is_plain_name(&row.directory).then(|| Stored::read(&directory.join(&row.directory), rebuild).ok()).flatten();
+        let is_outdated = is_old || matches!(stored, Some(Stored::Rebuilt(_)));
+        let result = stored.map(Stored::into_result);
+        match result.as_ref().filter(|_| is_outdated) {
+            Some(result) => matrix.add(MatrixRow { variant: row.variant, ..MatrixRow::new(result, row.directory) }),
+            None => matrix.rows.push(row),
+        }
+        results.push(result);
+    }
+    Some((matrix, results))
 }
 
-/// The result of a run of the matrix in this directory. A matrix of someone else may name any directory.
-pub(crate) fn read_row(row: &MatrixRow, directory: &Path) -> Option<RunResult> {
-    is_plain_name(&row.directory).then(|| read_result(&directory.join(&row.directory)))?
+fn upgraded_matrix(mut stored: Value) -> Option<MatrixResult> {
+    let empty_row = serde_json::to_value(MatrixRow::new(&RunResult::default(), String::new())).ok()?;
+    for row in stored.get_mut("rows")?.as_array_mut()? {
+        let fields = row.as_object_mut()?;
+        // The earliest matrices varied only the strategy.
+        let strategy = fields.get("strategy")?.clone();
+        fields.entry("variant").or_insert(strategy);
+        // These are not known, which is not the same as zero or no bottleneck.
+        for field in ["failed", "limited_by"] {
+            fields.entry(field).or_insert(Value::Null);
+        }
+        complete(row, &empty_row);
+        for objective in row.get_mut("objectives").and_then(Value::as_array_mut).into_iter().flatten() {
+            complete(objective, &json!({ "is_lower_bound": false }));
+        }
+    }
+    for variant in stored.get_mut("variants").and_then(Value::as_array_mut).into_iter().flatten() {
+        for metric in variant.get_mut("metrics")?.as_array_mut()? {
+            complete(metric, &json!({ "is_lower_bound": false }));
+        }
+    }
+    completed(stored, &MatrixResult::new(String::new(), 0, 1, Vec::new()))
 }
 
-fn read<Content: serde::de::DeserializeOwned>(directory: &Path, name: &str) -> Option<Content> {
+/// Adds the fields of `empty` that `stored` lacks, at every depth.
+fn complete(stored: &mut Value, empty: &Value) {
+    let (Some(fields), Some(empty)) = (stored.as_object_mut(), empty.as_object()) else { return };
+    for (name, empty) in empty {
+        complete(fields.entry(name).or_insert_with(|| empty.clone()), empty);
+    }
+}
+
+fn completed<Content: DeserializeOwned>(mut stored: Value, empty: &impl Serialize) -> Option<Content> {
+    complete(&mut stored, &serde_json::to_value(empty).ok()?);
+    serde_json::from_value(stored).ok()
+}
+
+fn read<Content: DeserializeOwned>(directory: &Path, name: &str) -> Option<Content> {
     serde_json::from_slice(&run_file::read(directory, name, FILE_BYTES_MAX).ok()?).ok()
 }
 

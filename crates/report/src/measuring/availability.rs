@@ -17,7 +17,6 @@ pub struct AvailabilityResult {
     /// The same for linearizable reads.
     pub read_outage: Option<Outage>,
     /// The longest time without a leader: 0 seconds if there always was one, and none if the members never reported one.
-    #[serde(default)]
     pub leader_outage: Option<Outage>,
     /// Requests of the load that ended with an error or timed out. An attempt that a client with failover retried is not counted, nor is an
     /// error that etcd returns for the content of a request, such as a compacted revision, or a wait that
@@ -33,7 +32,6 @@ pub struct Outage {
     /// How long it lasted in seconds, without ticketcd's own pauses.
     pub seconds: f64,
     /// Whether the load ended in the middle of an outage, so that the longest one may have been longer than this.
-    #[serde(default)]
     pub is_lower_bound: bool,
 }
 

@@ -35,7 +35,6 @@ pub struct FailureGroup {
     /// The fault that is the likeliest cause, by its position in the list of faults, from 1.
     pub fault: Option<usize>,
     /// Every fault that can explain the failures, the likeliest first.
-    #[serde(default)]
     pub faults: Vec<usize>,
     /// How many operations.
     pub operations: u64,

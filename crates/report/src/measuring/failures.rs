@@ -394,7 +394,7 @@ mod tests {
 
     use super::*;
     use crate::measuring::latency;
-    use crate::measuring::statistics::{LoadResult, Statistics};
+    use crate::measuring::statistics::Statistics;
 
     const MILLISECOND: Nanos = 1_000_000;
     const FULL: &str = "etcdserver: mvcc: database space exceeded";
@@ -495,6 +495,10 @@ mod tests {
         assert_eq!([RejectionCause::SeatTaken, RejectionCause::Unstated].map(has_failed), [false, true]);
     }
 
+    fn causes(statistics: &Statistics) -> Vec<String> {
+        statistics.load().failures.iter().map(|group| group.phrase(&[])).collect()
+    }
+
     #[test]
     fn causes_add_up_to_the_failed_operations() {
         let mut statistics = statistics(&[ok(), full(), full(), silent()], false);
@@ -503,16 +507,15 @@ mod tests {
         statistics.observe(&Event::Return(Return { id: CallId { worker: 9, sequence: 1 }, done, outcome: unreachable(), retried: false }));
         let closed = QueryClosed { worker: 3, purpose: Purpose::Watcher, due: done, sent: done, done, responded: false };
         statistics.observe(&Event::QueryClosed(closed));
-        let line = crate::rendering::load_lines::failed(&statistics.load(), &[]);
         assert_eq!(
-            line[1..],
+            causes(&statistics),
             [
                 "2 × m1 rejected the write: database space exceeded",
                 "1 × a member did not respond in time",
                 "1 × m1 did not respond in time"
             ]
         );
-        assert!(line[0].starts_with("4 of 5 operations"), "{line:?}");
+        assert_eq!(statistics.load().failed_of_ended(), (4, 5));
     }
 
     #[test]
@@ -530,6 +533,6 @@ mod tests {
             done: at,
             responded: false,
         }));
-        assert_eq!(crate::rendering::load_lines::failed(&statistics.load(), &[])[1], "1 × the connection to m2 failed: h2 protocol error");
+        assert_eq!(causes(&statistics)[0], "1 × the connection to m2 failed: h2 protocol error");
     }
 }

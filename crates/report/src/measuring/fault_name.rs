@@ -65,4 +65,17 @@ mod tests {
         let name = |role| fault_name(&FaultKind::Latency, &FaultTarget::PeersOf(role), &[MemberIndex(0)]);
         assert_eq!([TargetRole::Leader, TargetRole::All].map(name), ["latency to peers of leader m1", "latency on all peer links"]);
     }
+
+    #[test]
+    fn a_target_is_followed_by_its_members_unless_they_are_obvious() {
+        use TargetRole::{All, Any, Leader, Majority, Member};
+        let [m1, m3] = [0, 2].map(MemberIndex);
+        assert_eq!(aim(&FaultTarget::Isolate(Leader), &[m3]), "leader m3");
+        assert_eq!(aim(&FaultTarget::PeersOf(Any), &[m3]), "peers of m3");
+        assert_eq!(aim(&FaultTarget::Members(Majority), &[m1, m3]), "majority (m1, m3)");
+        assert_eq!(aim(&FaultTarget::Members(All), &[m1, m3]), "all");
+        assert_eq!(aim(&FaultTarget::ClientsOf(All), &[m1, m3]), "on all client links");
+        assert_eq!(aim(&FaultTarget::OneWay { from: Member(m1), to: Member(m3) }, &[m1, m3]), "m1→m3");
+        assert_eq!(aim(&FaultTarget::Survivor(Leader), &[m1, m3]), "from leader");
+    }
 }

@@ -150,7 +150,6 @@ pub(crate) enum Timeout {
 
 /// The operations of a latency line whose latency was not measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
 pub struct Unmeasured {
     /// Operations that timed out. Each counts with the time that its client waited, as a lower bound.
     pub timed_out: u64,

@@ -41,7 +41,6 @@ pub struct LatencyLine {
     /// Operations that have a latency or a lower bound of it.
     pub count: u64,
     /// Operations per second that succeeded.
-    #[serde(default)]
     pub per_second: f64,
     /// Of these, orders sold a second.
     pub sold_per_second: f64,
@@ -50,7 +49,6 @@ pub struct LatencyLine {
     /// 90th percentile.
     pub p90_ms: f64,
     /// 95th percentile.
-    #[serde(default)]
     pub p95_ms: f64,
     /// 99th percentile.
     pub p99_ms: f64,
@@ -59,19 +57,14 @@ pub struct LatencyLine {
     /// The longest.
     pub max_ms: f64,
     /// The mean.
-    #[serde(default)]
     pub mean_ms: f64,
     /// The standard deviation.
-    #[serde(default)]
     pub stddev_ms: f64,
     /// The percentiles of this line that were computed from too few operations, and may be too low by any amount.
-    #[serde(default)]
     pub too_few_for: Vec<Statistic>,
     /// The statistics of this line that depend on a lower bound: their true values may be any amount higher.
-    #[serde(default)]
     pub at_least: Vec<Statistic>,
     /// The operations whose latency was not measured.
-    #[serde(default)]
     pub unmeasured: Unmeasured,
 }
 

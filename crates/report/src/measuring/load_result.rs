@@ -55,20 +55,16 @@ impl LoadModel {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LoadResult {
     /// Which member each request was sent to (`load.members`); none when the scenario cannot be read.
-    #[serde(default)]
     pub members: Option<Pinning>,
     /// What decided when operations started; none when the scenario cannot be read.
-    #[serde(default)]
     pub model: Option<LoadModel>,
     /// Operations that were due.
     pub offered: u64,
     /// What became of them. These counts add up to `offered`.
     pub outcomes: OutcomeCounts,
     /// Operations that succeeded too long after the load had ended to count in any rate.
-    #[serde(default)]
     pub succeeded_late: u64,
     /// Of these, orders sold.
-    #[serde(default)]
     pub sold_late: u64,
     /// Operations that ended, with any outcome.
     pub achieved: u64,
@@ -81,7 +77,6 @@ pub struct LoadResult {
     /// Orders refused for another reason, such as a member that could not be reached.
     pub rejected: u64,
     /// The same by cause, the most frequent first.
-    #[serde(default)]
     pub rejected_by: Vec<RejectedOrders>,
     /// Orders whose outcome the buyer never learnt.
     pub unknown: u64,
@@ -93,43 +88,33 @@ pub struct LoadResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sale: Option<SaleResult>,
     /// Operations other than orders that were refused or got no response.
-    #[serde(default)]
     pub failed: u64,
     /// Operations of all kinds that failed: the cluster refused them, did not respond in time or could not be reached, or the shop's
     /// code lost them. An order that finds too few tickets or loses them to another buyer has not failed.
-    #[serde(default)]
     pub failed_operations: u64,
     /// The same as a share of `achieved`, from 0 to 1; none when no operation ended. If there is a `sale`, it is the share in its `outcomes`.
-    #[serde(default)]
     pub failed_share: Option<f64>,
     /// Of the failed operations, those that may have been carried out nevertheless.
-    #[serde(default)]
     pub unknown_operations: u64,
     /// The errors with which most operations of the counted load failed, the most frequent first.
-    #[serde(default)]
     pub errors: Vec<RequestError>,
     /// The failed operations by member, cause and fault, the most frequent first.
-    #[serde(default)]
     pub failures: Vec<FailureGroup>,
     /// How often compare-and-swap transactions failed their compares; none if the load sent none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<AttemptsResult>,
     /// Purchase transactions that were sent again because they had got no response. Each copy counts.
-    #[serde(default)]
     pub resent_transactions: u64,
     /// The requests of the background clients, if there were any. No other figure here includes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub background: Option<BackgroundResult>,
     /// Orders that their buyers cancelled. They are not subtracted from `sold`.
-    #[serde(default)]
     pub cancelled: u64,
     /// Operations that were due but not made, because every buyer was busy.
     pub shed: u64,
     /// How late operations began, when the scenario sets their moments.
-    #[serde(default)]
     pub start_lateness: Option<StartLateness>,
     /// The most that was in flight at a time.
-    #[serde(default)]
     pub in_flight_peak: Option<InFlight>,
     /// How many processes of a purchase script served the buyers. An order that waits for one of them does not count as in flight.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -159,18 +144,14 @@ pub struct LoadResult {
     /// Seconds that buyers waited for our own recorder, all together: load limited by the harness.
     pub recorder_wait_seconds: f64,
     /// When the counted load began, seconds since the start of the record.
-    #[serde(default)]
     pub began_seconds: f64,
     /// Seconds the load lasted.
     pub seconds: f64,
     /// What was sold before the measurement window, in calibration and warm-up. The checks verify it like everything else.
-    #[serde(default)]
     pub warm_up: WarmUpResult,
     /// Orders that a web shop sold after the load, when it was asked again for tickets that it had called sold out.
-    #[serde(default)]
     pub sold_in_last_call: u64,
     /// How evenly it served its buyers.
-    #[serde(default)]
     pub fairness: FairnessResult,
 }
 
@@ -292,7 +273,6 @@ pub struct WarmUpResult {
 
 /// How evenly the counted load served its buyers.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
 pub struct FairnessResult {
     /// Buyers who placed an order.
     pub buyers_tried: u64,

@@ -28,7 +28,6 @@ pub struct MemberFigures {
     /// `m1`, …
     pub name: String,
     /// How long it was the leader during the measurement window.
-    #[serde(default)]
     pub led_seconds: f64,
     /// What became of its operations. Operations that reached no member, such as shed ones, belong to none.
     pub outcomes: OutcomeCounts,

@@ -54,7 +54,6 @@ pub struct OrderCounts {
     /// The buyer got the tickets.
     pub sold: u64,
     /// A web shop took the order, and decided later.
-    #[serde(default)]
     pub accepted: u64,
     /// Too few tickets were left.
     pub sold_out: u64,

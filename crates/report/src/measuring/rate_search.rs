@@ -86,17 +86,14 @@ pub struct CapacityStep {
     /// Its 99th percentile.
     pub p99_ms: Option<f64>,
     /// The statistics of that response time that depend on a lower bound.
-    #[serde(default)]
     pub at_least: Vec<Statistic>,
     /// Operations that failed, from 0 to 1.
     pub failed_share: f64,
     /// Operations that were not made because every buyer was busy, from 0 to 1.
     pub shed_share: f64,
     /// Operations that were orders and were sold, from 0 to 1.
-    #[serde(default)]
     pub sold_share: f64,
     /// Operations that were orders, and were refused as sold out or given up after conflicts, from 0 to 1.
-    #[serde(default)]
     pub unsold_share: f64,
     /// What was missed; nothing where the cluster held the rate.
     pub missed: Vec<String>,

@@ -36,7 +36,6 @@ pub struct ResourcesResult {
     /// The members that could be read at least twice, in their order.
     pub members: Vec<MemberResources>,
     /// Typical latency of a proposal: the pending proposals of all members, divided by the entries applied per second.
-    #[serde(default)]
     pub proposal_ms: Option<f64>,
     /// The machine that this program ran on; on a cluster of our own, the members' too.
     pub host: Option<HostResources>,
@@ -89,31 +88,25 @@ pub struct MemberResources {
     /// Share of the time that it did that.
     pub fsync_share: f64,
     /// Percentiles of its WAL fsyncs. None if it made none, or if the record has no histogram buckets.
-    #[serde(default)]
     pub fsync: Option<DiskLatency>,
     /// Mean time to make a batch of changes to its database durable.
     pub backend_commit_ms: Option<f64>,
     /// Share of the time that it did that.
     pub backend_commit_share: f64,
     /// Percentiles of its backend commits.
-    #[serde(default)]
     pub backend_commit: Option<DiskLatency>,
     /// Mean round trip to its peers. A member measures it 5 s after its start and then every 30 s: without a measurement in this time
     /// it is the last one before, and a run may have none.
     pub peer_round_trip_ms: Option<f64>,
     /// 90th percentile of the response time of its status, which needs neither its disk nor another member.
-    #[serde(default)]
     pub status_ms: Option<f64>,
     /// Whether it led for most of the time.
-    #[serde(default)]
     pub leads: bool,
     /// Processor time, in percent of one processor.
     pub cpu_percent: f64,
     /// How many CPUs it may use (GOMAXPROCS), where its release publishes that.
-    #[serde(default)]
     pub processors: Option<u64>,
     /// Typical time from the commit of an entry until it was applied: the median backlog, divided by the entries applied per second.
-    #[serde(default)]
     pub apply_wait_ms: Option<f64>,
     /// Memory, at most.
     pub resident_mib: f64,
@@ -124,18 +117,14 @@ pub struct MemberResources {
     /// The quota of its database.
     pub quota_mib: f64,
     /// How its database grew, if it was still growing at the end.
-    #[serde(default)]
     pub database_growth: Option<Growth>,
     /// How long after the end the database would reach its quota at that rate.
-    #[serde(default)]
     pub seconds_until_quota: Option<f64>,
     /// How its memory grew, if it was still growing at the end.
-    #[serde(default)]
     pub memory_growth: Option<Growth>,
     /// New leaders it saw. The first leader that it learns of after a restart is not counted.
     pub leader_changes: u64,
     /// Median number of pending proposals.
-    #[serde(default)]
     pub proposals_pending: u64,
     /// Proposals that failed.
     pub proposals_failed: u64,
@@ -157,13 +146,10 @@ pub struct HostResources {
     /// Memory of this program, at most.
     pub own_resident_mib: f64,
     /// Share of the time that this program, or the driver that did so most, waited for a processor when it wanted to wake up.
-    #[serde(default)]
     pub own_late_share: f64,
     /// Processor time of the thread that records all events, in percent of one processor.
-    #[serde(default)]
     pub recorder_cpu_percent: f64,
     /// The same for the thread of the link proxies.
-    #[serde(default)]
     pub proxies_cpu_percent: f64,
 }
 

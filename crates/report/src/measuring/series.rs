@@ -21,21 +21,17 @@ pub struct SecondResult {
     /// Which second, from 0, counted from the start of the steady phase.
     pub second: u64,
     /// Its length. Only the last one differs from the others, by up to a half.
-    #[serde(default)]
     pub length_seconds: f64,
     /// Operations that were due.
     pub offered: u64,
     /// What became of the operations that were due, whenever they ended.
-    #[serde(default)]
     pub outcomes: OutcomeCounts,
     /// Operations of all kinds that succeeded in this second. The first seconds of an open-loop load also have the operations that ended
     /// after the load and still count in its rate.
     pub achieved: u64,
     /// Operations that ended and had failed: refused, without response in time, or with no member to send them to.
-    #[serde(default)]
     pub failed: u64,
     /// Of the failed operations, those that timed out.
-    #[serde(default)]
     pub timed_out: u64,
     /// Orders sold.
     pub sold: u64,
@@ -47,16 +43,12 @@ pub struct SecondResult {
     /// Operations in flight at the end of the second.
     pub in_flight: u32,
     /// Requests in flight at the end of the second, counted from the history.
-    #[serde(default)]
     pub requests_in_flight: u64,
     /// Orders in flight at the end of the second.
-    #[serde(default)]
     pub orders_in_flight: u64,
     /// Purchase transactions in flight at the end of the second.
-    #[serde(default)]
     pub transactions_in_flight: u64,
     /// Ticket types that had sold out by the end of the second.
-    #[serde(default)]
     pub types_sold_out: u64,
     /// Median response time of the operations that were due in this second, without sold-out responses, in milliseconds; none when there
     /// were none.

@@ -46,7 +46,6 @@ pub struct UpgradeStepResult {
     /// The same until the next step.
     pub p99_after_ms: Option<f64>,
     /// Which of these three are only lower bounds, because operations timed out or were shed: `before`, `during`, `after`.
-    #[serde(default)]
     pub p99_at_least: Vec<String>,
     /// Why it was not taken, or what is missing.
     pub trouble: Option<String>,

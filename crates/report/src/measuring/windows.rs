@@ -54,25 +54,19 @@ pub struct FaultResult {
     /// When it was healed and the members it hit responded again, seconds since the counted load began.
     pub end_seconds: Option<f64>,
     /// How long the members it hit took to answer again after it was healed, seconds.
-    #[serde(default)]
     pub recovered_after_seconds: Option<f64>,
     /// What it contributes to the metric `recovery.max`. None if it was not injected, or if its healing included the wait for its members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
     /// The longest time without a sale that began while it was in force, seconds: none when nothing was sold before or after.
-    #[serde(default)]
     pub without_sales_seconds: Option<f64>,
     /// What was in flight when it began; none if it was not injected.
-    #[serde(default)]
     pub in_flight: Option<InFlight>,
     /// Requests of the load that were in flight at any time while it was active. With none, the fault tested only the recovery.
-    #[serde(default)]
     pub requests_met: Option<u64>,
     /// Ticket types whose last ticket was sold while it was active.
-    #[serde(default)]
     pub types_sold_out: u64,
     /// What it cost the clients; none if it was not injected. Overlapping faults divide an outage and the failed requests among them.
-    #[serde(default)]
     pub availability: Option<AvailabilityResult>,
     /// The same in full, whichever fault was the cause, as objectives and comparisons use it. None if it equals `availability`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,10 +75,8 @@ pub struct FaultResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall: Option<String>,
     /// Failed operations for which this fault is the likeliest cause. No operation is counted under two faults.
-    #[serde(default)]
     pub failed_operations: Option<u64>,
     /// What was done and what it visibly caused, in order of time.
-    #[serde(default)]
     pub events: Vec<FaultEventResult>,
     /// What was done, in words.
     pub what_happened: String,
@@ -631,18 +623,5 @@ mod tests {
             timeline.windows().iter().find(|window| window.name == Period::Fault(When::After, 1)).map(|window| window.until),
             Some(100)
         );
-    }
-
-    #[test]
-    fn a_target_is_followed_by_its_members_unless_they_are_obvious() {
-        use TargetRole::{All, Any, Leader, Majority, Member};
-        let [m1, m3] = [0, 2].map(MemberIndex);
-        assert_eq!(aim(&FaultTarget::Isolate(Leader), &[m3]), "leader m3");
-        assert_eq!(aim(&FaultTarget::PeersOf(Any), &[m3]), "peers of m3");
-        assert_eq!(aim(&FaultTarget::Members(Majority), &[m1, m3]), "majority (m1, m3)");
-        assert_eq!(aim(&FaultTarget::Members(All), &[m1, m3]), "all");
-        assert_eq!(aim(&FaultTarget::ClientsOf(All), &[m1, m3]), "on all client links");
-        assert_eq!(aim(&FaultTarget::OneWay { from: Member(m1), to: Member(m3) }, &[m1, m3]), "m1→m3");
-        assert_eq!(aim(&FaultTarget::Survivor(Leader), &[m1, m3]), "from leader");
     }
 }

@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::run_file;
 
 use crate::deciding::build::ReportError;
 use crate::deciding::matrix::MATRIX;
-use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::stored::{FILE_BYTES_MAX, is_plain_name};
-pub use crate::deciding::stored::{read_matrix, read_result};
-use crate::measuring::latency::{Clock, Statistic};
+use crate::deciding::result::{RunVerdict, started_at};
+use crate::deciding::stored::{FILE_BYTES_MAX, Listing, is_plain_name, read_listing, read_matrix};
+use crate::measuring::latency::{Clock, Statistic, main_line};
 use crate::numbers::{counted, rate};
 use crate::rendering::files::{PAGE, escaped, write_html};
 use crate::rendering::summary::verdict_word;
@@ -59,17 +59,17 @@ fn is_ours(directory: &Path) -> bool {
 }
 
 fn page(directory: &Path) -> Result<Page, ReportError> {
-    let mut runs: Vec<(String, RunResult)> = Vec::new();
+    let mut runs: Vec<(String, Listing)> = Vec::new();
     let mut matrices = Table::new(&["matrix", "runs"]);
     for name in directories(directory)?.into_iter().sorted().rev() {
         let path = directory.join(&name);
-        if let Some(result) = read_result(&path) {
-            runs.push((name, result));
+        if let Some(run) = read_listing(&path) {
+            runs.push((name, run));
         } else if let Some(matrix) = read_matrix(&path) {
             if run_file::read(&path, PAGE, FILE_BYTES_MAX).is_ok() {
                 matrices.row("", link(&name), [name.clone(), format!("{}, {}", matrix.scenario, counted(matrix.rows.len() as u64, "run"))]);
             }
-            let of_row = |row: &str| Some((format!("{name}/{row}"), read_result(&path.join(row))?));
+            let of_row = |row: &str| Some((format!("{name}/{row}"), read_listing(&path.join(row))?));
             // A matrix of someone else may name any directory.
             let rows = matrix.rows.iter().filter(|row| is_plain_name(&row.directory));
             runs.extend(rows.filter_map(|row| of_row(&row.directory)));
@@ -77,8 +77,8 @@ fn page(directory: &Path) -> Result<Page, ReportError> {
     }
     runs.sort_by(|(one_name, one), (other_name, other)| (&other.started, one_name).cmp(&(&one.started, other_name)));
     let mut table = Table::new(&["run", "!verdict", "started, UTC", "scenario", "strategy", "etcd", "#seed", "#sold", "#p99"]);
-    for (name, result) in &runs {
-        table.row(result.verdict.tone().class, link(name), cells(name, result));
+    for (name, run) in &runs {
+        table.row(run.verdict.tone().class, link(name), cells(name, run));
     }
     let has_own_page = run_file::read(directory, MATRIX, FILE_BYTES_MAX).is_ok();
     Ok(Page { summary: summary(&runs), has_own_page, matrices, runs: table })
@@ -97,23 +97,23 @@ fn directories(directory: &Path) -> Result<Vec<String>, ReportError> {
     Ok(entries.iter().filter(|entry| is_directory(entry)).filter_map(|entry| entry.file_name().into_string().ok()).collect())
 }
 
-fn cells(name: &str, result: &RunResult) -> [String; 9] {
+fn cells(name: &str, run: &Listing) -> [String; 9] {
     let dash = || "–".to_owned();
-    let p99 = result.measured_main(Clock::Response).map(|line| line.figure(Statistic::P99).with_unit());
+    let p99 = main_line(&run.latency, &Period::Steady, Clock::Response).map(|line| line.figure(Statistic::P99).with_unit());
     [
         name.to_owned(),
-        verdict_word(result.verdict).to_owned(),
-        result.started_at(),
-        result.scenario.clone(),
-        result.strategy.to_string(),
-        result.etcd_version.clone(),
-        result.seed.to_string(),
-        if result.is_sale() && result.load.accepted() == 0 { rate(result.load.purchases_per_second) } else { dash() },
+        verdict_word(run.verdict).to_owned(),
+        started_at(&run.started),
+        run.scenario.clone(),
+        run.strategy.to_string(),
+        run.etcd_version.clone(),
+        run.seed.to_string(),
+        if run.load.orders() > 0 && run.load.accepted() == 0 { rate(run.load.purchases_per_second) } else { dash() },
         p99.unwrap_or_else(dash),
     ]
 }
 
-fn summary(runs: &[(String, RunResult)]) -> String {
+fn summary(runs: &[(String, Listing)]) -> String {
     let of = |verdict| runs.iter().filter(|(_, run)| run.verdict == verdict).count() as u64;
     let all = [
         RunVerdict::Violation,
@@ -135,6 +135,7 @@ mod tests {
 
     use super::*;
     use crate::deciding::build::describe;
+    use crate::deciding::result::RunResult;
 
     fn add(directory: &Path, name: &str, started: &str, verdict: RunVerdict) {
         let result = RunResult { verdict, started: started.to_owned(), ..describe(RunInfo::default()) };

@@ -171,7 +171,7 @@ fn run(facts: Facts<'_>) -> TestCase {
 #[cfg(test)]
 mod tests {
     use ticketcd_history::run_info::RunInfo;
-    use ticketcd_judge::core::verdict::Verdict;
+    use ticketcd_judge::core::verdict::{Finding, Verdict};
 
     use super::*;
     use crate::deciding::build::describe;

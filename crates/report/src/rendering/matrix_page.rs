@@ -12,7 +12,7 @@ use crate::deciding::comparison::side::read_latencies;
 use crate::deciding::matrix::INTERRUPTED;
 use crate::deciding::matrix::variants::{Variant, variants};
 use crate::deciding::result::RunVerdict;
-use crate::deciding::stored::{read_matrix, read_row};
+use crate::deciding::stored::Rebuild;
 use crate::deciding::verification::Verification;
 use crate::facts::StoredRun;
 use crate::numbers::counted;
@@ -42,25 +42,21 @@ struct VerificationPage<'matrix> {
 ///
 /// # Errors
 /// When there is no readable `matrix.json`, or the page cannot be written.
-pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
+pub fn write_page(directory: &Path, rebuild: Rebuild<'_>) -> Result<PathBuf, ReportError> {
     let missing = || ReportError::File { path: directory.join(MATRIX), error: std::io::ErrorKind::InvalidData.into() };
-    let mut matrix = read_matrix(directory).ok_or_else(missing)?;
-    write_junit(directory, &matrix)?;
+    let (matrix, runs) = StoredRun::of_matrix(directory, rebuild).ok_or_else(missing)?;
+    write_junit(directory, &matrix, &runs)?;
     if let Some(verification) = &matrix.verification {
         return write_verification(directory, &matrix, verification);
     }
-    // Earlier versions did not keep everything in a row that the answer depends on.
-    for row in matrix.rows.iter_mut().filter(|row| row.limited_by.is_none()) {
-        let Some(result) = read_row(row, directory) else { continue };
-        *row = MatrixRow { variant: row.variant.clone(), settings: row.settings.clone(), ..MatrixRow::new(&result, row.directory.clone()) };
-    }
     let summary = document::markdown(blocks(&matrix, Format::Markdown, Screen::none()));
     write_file(&directory.join(SUMMARY), &|output| output.write_all(summary.as_bytes()))?;
-    write_html(directory.join(PAGE), &page(directory, &matrix))
+    write_html(directory.join(PAGE), &page(directory, &matrix, &runs))
 }
 
-fn page(directory: &Path, matrix: &MatrixResult) -> Page {
-    let read = |row: &&MatrixRow| Some((run_of(row, directory)?, read_latencies(&directory.join(&row.directory))));
+fn page(directory: &Path, matrix: &MatrixResult, runs: &[Option<StoredRun>]) -> Page {
+    let run_of = |row: &MatrixRow| matrix.rows.iter().zip(runs).find(|(other, _)| other.directory == row.directory)?.1.as_ref();
+    let read = |row: &&MatrixRow| Some((run_of(row)?, read_latencies(&directory.join(&row.directory))));
     let line = |variant: &Variant| (variant.label(), variant.runs.iter().filter_map(read).take(DRAWN_RUNS_MAX).collect::<Vec<_>>());
     let variants = variants(matrix);
     let drawn: Vec<_> = variants.iter().map(line).filter(|(_, runs)| !runs.is_empty()).take(CLASSES.len()).collect();
@@ -78,13 +74,9 @@ fn page(directory: &Path, matrix: &MatrixResult) -> Page {
     }
 }
 
-fn run_of(row: &MatrixRow, directory: &Path) -> Option<StoredRun> {
-    read_row(row, directory).map(StoredRun::new)
-}
-
 /// A suite for each run that was planned.
-pub(crate) fn junit_suites(directory: &Path, matrix: &MatrixResult) -> Vec<TestSuite> {
-    let made = matrix.rows.iter().map(|row| match run_of(row, directory) {
+pub(crate) fn junit_suites(matrix: &MatrixResult, runs: &[Option<StoredRun>]) -> Vec<TestSuite> {
+    let made = matrix.rows.iter().zip(runs).map(|(row, run)| match run {
         Some(run) => junit::suite_of_run(&row.directory, run.facts()),
         None => junit::suite_of_missing_run(&row.directory),
     });
@@ -101,8 +93,8 @@ fn ending(matrix: &MatrixResult) -> Option<Ending> {
     Some(Ending { outcome: CommandOutcome::Unknown, reasons: verification.sentences(matrix) })
 }
 
-fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportError> {
-    let suites = junit_suites(directory, matrix);
+fn write_junit(directory: &Path, matrix: &MatrixResult, runs: &[Option<StoredRun>]) -> Result<(), ReportError> {
+    let suites = junit_suites(matrix, runs);
     let junit = match ending(matrix) {
         Some(ending) => ending.junit_with(suites),
         None => junit::xml(suites),
@@ -126,6 +118,7 @@ mod tests {
     use crate::deciding::build::describe;
     use crate::deciding::result::RunResult;
     use crate::measuring::series::SecondResult;
+    use crate::testing::never_rebuilt;
 
     #[test]
     fn a_matrix_has_a_row_and_a_curve_for_each_run_and_leads_to_no_other_directory() {
@@ -144,7 +137,7 @@ mod tests {
         rows.push(MatrixRow::new(&run("elsewhere", 9), "../other".to_owned()));
         let matrix = MatrixResult { rows, ..MatrixResult::new("hot-ticket".to_owned(), 7, 1, vec!["naive".to_owned()]) };
         fs::write(directory.path().join(MATRIX), serde_json::to_vec(&matrix).unwrap()).unwrap();
-        let page = fs::read_to_string(write_page(directory.path()).unwrap()).unwrap();
+        let page = fs::read_to_string(write_page(directory.path(), &never_rebuilt).unwrap()).unwrap();
         for part in ["3 runs", "0%20run/report.html", "1 s: optimistic 5, lock &#60;b&#62; 7", "elsewhere", "not run: naive"] {
             assert!(page.contains(part), "{part} is not in {page}");
         }
@@ -159,7 +152,8 @@ mod tests {
         fs::create_dir(directory.path().join("sale")).unwrap();
         fs::write(directory.path().join("sale/result.json"), serde_json::to_vec(&result).unwrap()).unwrap();
         let junit = |matrix: &MatrixResult| {
-            write_junit(directory.path(), matrix).unwrap();
+            fs::write(directory.path().join(MATRIX), serde_json::to_vec(matrix).unwrap()).unwrap();
+            write_page(directory.path(), &never_rebuilt).unwrap();
             fs::read_to_string(directory.path().join(JUNIT)).unwrap()
         };
         let mut matrix =
@@ -176,6 +170,6 @@ mod tests {
     #[test]
     fn a_directory_without_a_matrix_is_named() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(write_page(directory.path()).unwrap_err().to_string().contains("matrix.json"));
+        assert!(write_page(directory.path(), &never_rebuilt).unwrap_err().to_string().contains("matrix.json"));
     }
 }

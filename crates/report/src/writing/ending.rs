@@ -6,8 +6,8 @@ use ticketcd_history::run_file;
 
 use crate::deciding::build::ReportError;
 use crate::deciding::result::with_escaped_text;
-use crate::deciding::stored::{FILE_BYTES_MAX, read_matrix, read_result};
-use crate::facts::Facts;
+use crate::deciding::stored::{FILE_BYTES_MAX, read_result};
+use crate::facts::{Facts, StoredRun};
 use crate::rendering::ending::Ending;
 use crate::rendering::files::{JUNIT, SUMMARY, write_file};
 use crate::rendering::{junit, matrix_page};
@@ -20,7 +20,11 @@ impl Ending {
     pub fn record(&self, directory: &Path) -> Result<(), ReportError> {
         let suites = match read_result(directory).map(|result| with_escaped_text(&result)) {
             Some(result) => vec![junit::suite_of_run(&result.scenario, Facts::from(&result))],
-            None => read_matrix(directory).map(|matrix| matrix_page::junit_suites(directory, &matrix)).unwrap_or_default(),
+            None => {
+                // The command that is ending has written these runs itself.
+                let stored = StoredRun::of_matrix(directory, &|_| Err(String::new()));
+                stored.map(|(matrix, runs)| matrix_page::junit_suites(&matrix, &runs)).unwrap_or_default()
+            }
         };
         let junit = self.junit_with(suites);
         write_file(&directory.join(JUNIT), &|output| output.write_all(junit.as_bytes()))?;
@@ -72,17 +76,17 @@ mod tests {
     #[test]
     fn a_pass_that_was_not_expected_is_a_failure() {
         let result = run(RunVerdict::Pass);
-        let ending = Ending::of_expectation(&Expectation::Violation(None), &result).unwrap();
+        let ending = Ending::of_expectation(&Expectation::Violation(None), (&result).into()).unwrap();
         let files = recorded(&ending, Some(&result));
         assert!(files.red_cases == 1 && files.junit.contains("<failure message=\"expected violation, got pass\""), "{}", files.junit);
         assert_eq!(files.summary, "## Command: failed\n\nexpected violation, got pass\n\n## the run\n");
-        assert_eq!(Ending::of_expectation(&Expectation::Pass, &result), None);
+        assert_eq!(Ending::of_expectation(&Expectation::Pass, (&result).into()), None);
     }
 
     #[test]
     fn a_violation_that_was_expected_is_shown_and_fails_nothing() {
         let result = run(RunVerdict::Violation);
-        let ending = Ending::of_expectation(&Expectation::Violation(None), &result).unwrap();
+        let ending = Ending::of_expectation(&Expectation::Violation(None), (&result).into()).unwrap();
         let files = recorded(&ending, Some(&result));
         assert!(files.red_cases == 0 && files.junit.contains("<skipped message=\"expected: "), "{}", files.junit);
         assert!(files.summary.starts_with("## Command: passed\n\nended as expected: violation\n"), "{}", files.summary);

@@ -15,7 +15,6 @@ use crate::deciding::capacity::CapacityFile;
 use crate::deciding::result::with_escaped_text;
 use crate::facts::Facts;
 use crate::facts::sale_picture::SalePicture;
-use crate::measuring::latency::write_log;
 use crate::measuring::restores::LOST_WRITES;
 use crate::rendering::files::{Content, JUNIT, PAGE, SUMMARY, write_file, write_html};
 use crate::rendering::html::Page;
@@ -27,7 +26,7 @@ use crate::rendering::{junit, surroundings};
 /// # Errors
 /// When one cannot be written; those before it are.
 pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
-    let Report { result: exact, statistics, .. } = report;
+    let exact = &report.result;
     let escaped = with_escaped_text(exact);
     let facts = Facts::from(&escaped);
     let file = |name: &str, content: Content<'_>| write_file(&directory.join(name), content);
@@ -35,7 +34,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     if !report.losses.is_empty() {
         file(LOST_WRITES, &|output| write_lost(&report.losses, output))?;
     }
-    file("latency.hlog", &|output| write_log(output, &statistics.samples, statistics.timeline.load().as_ref(), exact.load.sold > 0))?;
+    file("latency.hlog", &|output| report.write_latency_log(output))?;
     file(JUNIT, &|output| output.write_all(junit::xml([junit::suite_of_run(&escaped.scenario, facts)]).as_bytes()))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
     let mut surroundings = surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;

@@ -1,7 +1,8 @@
 //! Two sets of runs, side by side: what changed from the baseline to the candidate, how sure that is, and whether they may be
 //! compared at all.
 //!
-//! Everything is read from `result.json`, `latency.hlog` and `scenario.toml` of the run directories: nothing is judged again.
+//! Everything is read from `result.json`, `latency.hlog` and `scenario.toml` of the run directories. Only runs of earlier versions are
+//! judged again.
 
 mod bootstrap;
 mod comparable;
@@ -88,13 +89,10 @@ pub struct MetricChange {
     pub high: f64,
     /// Whether the baseline's true figure may be higher, because operations timed out or were shed, or because the load ended before
     /// an outage or the rate search did. An increase is then inconclusive.
-    #[serde(default)]
     pub baseline_is_lower_bound: bool,
     /// The same for the candidate's figure. A decrease is then inconclusive.
-    #[serde(default)]
     pub candidate_is_lower_bound: bool,
     /// The runs that each side needs before this metric can have an outcome, if it has fewer. Its interval means nothing until then.
-    #[serde(default)]
     pub runs_needed: Option<usize>,
     /// What follows.
     pub outcome: ChangeOutcome,

@@ -18,7 +18,7 @@ use ticketcd_history::run_info::Profile;
 use super::intended::etcd_flag;
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::stored::{FILE_BYTES_MAX, is_plain_name, read_matrix};
+use crate::deciding::stored::{FILE_BYTES_MAX, Rebuild, Stored, is_plain_name, read_matrix};
 use crate::measuring::figure::Figure;
 
 /// A run that takes part in a comparison.
@@ -37,16 +37,12 @@ pub struct ComparedRun {
     /// How it ended.
     pub verdict: RunVerdict,
     /// How the ticketcd that made it was built, if that was recorded.
-    #[serde(default)]
     pub tool_profile: Option<Profile>,
     /// Operations that were rejected, and so are in none of its latencies.
-    #[serde(default)]
     pub rejected_operations: u64,
     /// Why its latency under faults looks better than it is, if it had faults and its load cannot measure a stall.
-    #[serde(default)]
     pub stall_caveat: Option<String>,
     /// Its figures, as a matrix lists them, but without a variant and a directory.
-    #[serde(default)]
     pub row: Option<MatrixRow>,
 }
 
@@ -97,13 +93,13 @@ pub struct SideError {
 ///
 /// # Errors
 /// When a file is missing or malformed.
-pub fn read(directories: &[PathBuf]) -> Result<Vec<Run>, SideError> {
+pub fn read(directories: &[PathBuf], rebuild: Rebuild<'_>) -> Result<Vec<Run>, SideError> {
     let mut runs = Vec::new();
     for path in directories {
         let (found, planned) = runs_of(path);
         let incomplete_matrix = (found.len() < planned).then(|| path.display().to_string());
         for directory in found {
-            runs.push(Run { incomplete_matrix: incomplete_matrix.clone(), ..Run::read(&directory)? });
+            runs.push(Run { incomplete_matrix: incomplete_matrix.clone(), ..Run::read(&directory, rebuild)? });
         }
     }
     Ok(runs)
@@ -168,7 +164,7 @@ impl Run {
         row.into_iter().flat_map(|row| row.settings).map(|setting| setting.key).collect()
     }
 
-    fn read(directory: &Path) -> Result<Self, SideError> {
+    fn read(directory: &Path, rebuild: Rebuild<'_>) -> Result<Self, SideError> {
         let failed = |problem: String| SideError { problem, directory: directory.to_owned() };
         let path = |name: &str| directory.join(name).display().to_string();
         let bytes = |name: &str| {
@@ -176,13 +172,19 @@ impl Run {
             run_file::read(directory, name, FILE_BYTES_MAX).map_err(unreadable)
         };
         let shape = |name: &str| failed(format!("{} does not have the shape that this version of ticketcd writes", path(name)));
-        let result: RunResult = serde_json::from_slice(&bytes("result.json")?).map_err(|_| shape("result.json"))?;
+        let stored = Stored::read(directory, rebuild).map_err(|error| failed(error.to_string()))?;
+        let mut log = Vec::new();
+        match &stored {
+            Stored::Current(_) => log = bytes("latency.hlog")?,
+            Stored::Rebuilt(report) => report.write_latency_log(&mut log).map_err(|error| failed(error.to_string()))?,
+        }
+        let result = stored.into_result();
         let scenario = String::from_utf8(bytes("scenario.toml")?).map_err(|_| shape("scenario.toml"))?;
         let scenario: toml::Table = scenario.parse().map_err(|_| shape("scenario.toml"))?;
         let catalogue = bytes("inputs.json").ok().and_then(|inputs| catalogue_hash(&scenario, &inputs));
         let mut settings = settings(scenario);
         settings.extend(catalogue.map(|hash| ("dataset.catalogue.sha256".to_owned(), hash)));
-        let latency = latency(&bytes("latency.hlog")?).ok_or_else(|| shape("latency.hlog"))?;
+        let latency = latency(&log).ok_or_else(|| shape("latency.hlog"))?;
         let matrix = read_matrix(&directory.join(".."));
         let is_unsafe = matrix.is_some_and(|matrix| matrix.rows.iter().any(|row| row.is_unsafe && directory.ends_with(&row.directory)));
         let described = ComparedRun {
@@ -192,7 +194,7 @@ impl Run {
             etcd_version: result.etcd_version.clone(),
             seed: result.seed,
             verdict: result.verdict,
-            row: Some(MatrixRow { is_unsafe, ..MatrixRow::new(&result, String::new()) }),
+            row: Some(MatrixRow { variant: String::new(), is_unsafe, ..MatrixRow::new(&result, String::new()) }),
             tool_profile: result.tool_profile,
             rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),

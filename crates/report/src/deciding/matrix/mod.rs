@@ -45,24 +45,18 @@ pub struct MatrixResult {
     /// The seed: the same in every row, or in every row of the first repetition.
     pub seed: u64,
     /// How many times everything was to be run, each time with another seed.
-    #[serde(default = "once")]
     pub repetitions: u32,
     /// Whether the matrix was interrupted by Ctrl-C, so that rows are missing or cut short.
     pub interrupted: bool,
     /// The runs, in their order.
     pub rows: Vec<MatrixRow>,
     /// What the runs of each variant have in common.
-    #[serde(default)]
     pub variants: Vec<VariantResult>,
     /// What was meant to be run and has not been, or not yet: strategy and build of etcd, in words.
     pub not_run: Vec<String>,
     /// What the runs show together, where they are the suite of `ticketcd verify`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,
-}
-
-fn once() -> u32 {
-    1
 }
 
 /// All runs of one variant: they differ only in their seeds.
@@ -109,7 +103,6 @@ impl fmt::Display for VariedSetting {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct MatrixRow {
     /// The variant that it is a run of.
-    #[serde(default)]
     pub variant: String,
     /// The varied settings, with the values of its variant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -134,10 +127,8 @@ pub struct MatrixRow {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objectives: Vec<ObjectiveResult>,
     /// Operations of the counted load that were completed.
-    #[serde(default)]
     pub operations: u64,
     /// The kinds of faults that took effect during the load.
-    #[serde(default)]
     pub faults: BTreeSet<FaultKind>,
     /// The situations that the scenario is meant to reach, and that this run did not.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -145,10 +136,8 @@ pub struct MatrixRow {
     /// Orders sold.
     pub sold: u64,
     /// Of these, the orders that were sold after the load had ended, and so are in no rate.
-    #[serde(default)]
     pub sold_late: u64,
     /// Orders sold before the measurement window. They are not part of `sold`.
-    #[serde(default)]
     pub sold_in_warm_up: u64,
     /// Orders sold per second.
     pub purchases_per_second: f64,
@@ -156,52 +145,39 @@ pub struct MatrixRow {
     pub conflict: u64,
     /// Orders without a response.
     pub unknown: u64,
-    /// Orders that failed, with or without a response. None in matrices of earlier builds.
-    #[serde(default)]
+    /// Orders that failed, with or without a response. None if that is not known.
     pub failed: Option<u64>,
     /// Buyers who placed an order.
-    #[serde(default)]
     pub buyers_tried: u64,
     /// Buyers to whom at least one order was sold.
-    #[serde(default)]
     pub buyers_served: u64,
     /// The largest part of all orders sold that went to one buyer; none when nothing was sold.
-    #[serde(default)]
     pub largest_share: Option<f64>,
     /// Median response time of a purchase.
     pub p50_ms: Option<f64>,
     /// 95th percentile of it.
-    #[serde(default)]
     pub p95_ms: Option<f64>,
     /// 99th percentile of it.
     pub p99_ms: Option<f64>,
     /// The percentiles of this row that were computed from too few operations.
-    #[serde(default)]
     pub too_few_for: Vec<Statistic>,
     /// Sales of tickets that were not there.
-    #[serde(default)]
     pub oversold: u64,
     /// Orders that were acknowledged and are not there, or are there twice.
-    #[serde(default)]
     pub lost_or_duplicated: u64,
     /// The first violation, or why the run is no pass, in a sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Every metric of the whole counted load, as in objectives: milliseconds, rates per second and shares from 0 to 1. None of a run
     /// that is invalid or was interrupted.
-    #[serde(default)]
     pub figures: BTreeMap<String, f64>,
     /// The names of the figures that are only lower bounds, for example because operations timed out or an outage had not ended.
-    #[serde(default)]
     pub lower_bounds: BTreeSet<String>,
     /// The statistics of this row's response time that are only lower bounds.
-    #[serde(default)]
     pub at_least: Vec<Statistic>,
     /// The number of operations of each kind that the latencies were computed from.
-    #[serde(default)]
     pub timed: BTreeMap<String, u64>,
     /// Operations that were rejected, and so are in none of the latencies.
-    #[serde(default)]
     pub rejected_operations: u64,
     /// Why the latency under faults looks better than it is, if the run had faults and its load cannot measure a stall.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -210,13 +186,11 @@ pub struct MatrixRow {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disturbed_share: Option<f64>,
     /// Whether a check found a violation, even if the scenario waives it.
-    #[serde(default)]
     pub has_violation: bool,
     /// Whether its variant's strategy is unsafe by design.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unsafe: bool,
     /// What decided when an operation started, if that was recorded.
-    #[serde(default)]
     pub load_model: Option<LoadModel>,
     /// Whether its rate had settled, if its load was meant to be constant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -230,17 +204,13 @@ pub struct MatrixRow {
     /// In how many processes the purchase strategy ran, if it is a built-in one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shop_processes: Option<u64>,
-    /// The bottleneck. None in matrices of earlier versions.
-    #[serde(default)]
+    /// The bottleneck. None if it is not known.
     pub limited_by: Option<LimitKind>,
     /// The share of the orders that found too few tickets left.
-    #[serde(default)]
     pub sold_out_share: f64,
     /// The members that ticketcd started on its own machine.
-    #[serde(default)]
     pub local_members: u64,
     /// The CPUs of that machine.
-    #[serde(default)]
     pub processors: u64,
     /// The run's directory, relative to the matrix's.
     pub directory: String,
@@ -332,7 +302,7 @@ impl MatrixRow {
         let lines = result.latency.iter().filter(|line| line.phase.is_steady());
         let has_built_in_shop = result.load.orders() > 0 && result.load.script_copies.is_none() && result.sources().api.is_none();
         Self {
-            variant: String::new(),
+            variant: result.strategy.to_string(),
             settings: Vec::new(),
             timed: lines.map(|line| (line.operation.name(), line.count)).into_grouping_map().max().into_iter().collect(),
             rejected_operations: result.rejected_operations(),

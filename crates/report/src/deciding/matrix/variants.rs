@@ -18,13 +18,9 @@ pub(crate) struct Variant<'runs> {
 
 /// The variants of a matrix, including those that have not run.
 pub(crate) fn variants(matrix: &MatrixResult) -> Vec<Variant<'_>> {
-    // The earliest matrices name no variants.
-    fn id_of(row: &MatrixRow) -> &str {
-        if row.variant.is_empty() { row.strategy.as_str() } else { &row.variant }
-    }
     let planned = matrix.variants.iter().map(|variant| (variant.variant.as_str(), &variant.settings));
-    let all = planned.filter(|(id, _)| !id.is_empty()).chain(matrix.rows.iter().map(|row| (id_of(row), &row.settings)));
-    let runs = |id: &str| matrix.rows.iter().filter(|row| id_of(row) == id).collect();
+    let all = planned.chain(matrix.rows.iter().map(|row| (row.variant.as_str(), &row.settings)));
+    let runs = |id: &str| matrix.rows.iter().filter(|row| row.variant == id).collect();
     all.unique_by(|(id, _)| *id).map(|(id, settings)| Variant { id, settings: settings.clone(), runs: runs(id) }).collect()
 }
 

@@ -79,7 +79,7 @@ impl Cluster {
         let mut result = RunResult { checks, ..RunResult::default() };
         decide(&mut result, &Statistics::default(), false, None, None);
         let facts = RunFacts::from(&result);
-        let ruling = Ruling { verdict: result.verdict, reasons: result.reasons.clone(), exit_code: result.exit_code };
+        let ruling = Ruling { verdict: result.verdict, reasons: result.reasons.clone(), subjects: Vec::new(), exit_code: result.exit_code };
         if Revisions::may_explain(facts)
             && let Some(Explanation { rollback, checks, ruling }) = self.revisions.explain(facts, result.members.len(), &ruling)
         {

@@ -121,7 +121,7 @@ fn the_shop_is_blamed_only_if_the_checks_clear_etcd() {
     let conclusion = conclusion(&result);
     assert!(conclusion.headline.ends_with("etcd violated a guarantee: it answered requests from outdated data."), "{conclusion:?}");
     assert_eq!(kinds(&conclusion), ["lost_update", "stale_read"]);
-    assert_eq!(conclusion.details, ["That may be the cause, but the checks do not rule out the purchase strategy `naive`."]);
+    assert_eq!(conclusion.sentences()[1..], ["That may be the cause, but the checks do not rule out the purchase strategy `naive`."]);
 }
 
 /// A sale by seat with 424 lost orders, and with this `evidence` about them.
@@ -141,8 +141,8 @@ fn the_harm_comes_first_and_then_the_guarantee_that_explains_it_best() {
     assert_eq!(headline(&result), format!("{harm} etcd is at fault: it acknowledged writes that it did not keep."));
     assert_eq!(kinds(&conclusion(&result)), ["seat_confirmed_twice", "two_authors"]);
     assert!(crate::markdown(&result).contains("5,000 of 5,000 sold on record, but 336 seats were sold twice"));
-    assert!(finding_in_words(&result, &result.checks[0]).starts_with("424 confirmed orders were lost. "));
-    assert!(finding_in_words(&result, &result.checks[3]).starts_with(harm));
+    assert!(Facts::from(&result).finding_in_words(&result.checks[0]).starts_with("424 confirmed orders were lost. "));
+    assert!(Facts::from(&result).finding_in_words(&result.checks[3]).starts_with(harm));
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn each_mistake_has_its_own_advice_and_independent_causes_are_all_explained() {
     assert!(conclusion(&lock).advice[1].ends_with("Try --strategy fenced-lock."));
     let two_step = violated("two-step", vec![found("conservation", &["vanished_tickets", "surplus_tickets"], &[])]);
     assert_eq!(kinds(&conclusion(&two_step)), ["vanished_tickets"]);
-    assert!(conclusion(&two_step).details[0].starts_with("A later transaction may have recorded the sale"));
+    assert!(conclusion(&two_step).details[0].1.starts_with("A later transaction may have recorded the sale"));
     let script = violated("command", vec![lost_update(), found("ledger", &["lost_order", "duplicate_order"], &[])]);
     let conclusion = conclusion(&script);
     assert_eq!(kinds(&conclusion), ["lost_update", "duplicate_order"]);

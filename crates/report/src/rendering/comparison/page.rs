@@ -125,6 +125,7 @@ mod tests {
 
     use super::*;
     use crate::deciding::build::describe;
+    use crate::deciding::result::RunResult;
     use crate::measuring::series::SecondResult;
 
     #[test]

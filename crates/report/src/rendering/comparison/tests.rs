@@ -84,7 +84,9 @@ impl Made {
 /// Writes the runs of both sides and compares them.
 fn compared(baseline: &[Made], candidate: &[Made], is_forced: bool) -> Result<(Comparison, String), Vec<Mismatch>> {
     let directory = tempfile::tempdir().unwrap();
-    let side = |runs: &[Made]| read(&runs.iter().map(|run| run.write(directory.path())).collect::<Vec<_>>()).unwrap();
+    let side = |runs: &[Made]| {
+        read(&runs.iter().map(|run| run.write(directory.path())).collect::<Vec<_>>(), &crate::testing::never_rebuilt).unwrap()
+    };
     let (baseline, candidate) = (side(baseline), side(candidate));
     let comparison = compare(&baseline, &candidate, is_forced)?;
     let page = page(&comparison, &baseline, &candidate).unwrap();
@@ -256,11 +258,11 @@ fn what_is_not_comparable_is_refused_with_every_reason() {
 #[test]
 fn a_run_without_its_files_is_named_with_what_to_do() {
     let directory = tempfile::tempdir().unwrap();
-    let error = read(&[directory.path().to_owned()]).unwrap_err().to_string();
+    let error = read(&[directory.path().to_owned()], &crate::testing::never_rebuilt).unwrap_err().to_string();
     assert!(error.contains("result.json: ") && error.contains("ticketcd report "), "{error}");
     let path = Made::new(1).write(directory.path());
     fs::write(path.join("latency.hlog"), "no log\n").unwrap();
-    let error = read(&[path]).unwrap_err().to_string();
+    let error = read(&[path], &crate::testing::never_rebuilt).unwrap_err().to_string();
     assert!(error.contains("latency.hlog does not have the shape"), "{error}");
 }
 
@@ -339,7 +341,7 @@ const TUNED: &str = "[cluster]\nflags = [\"--pre-vote\", \"--snapshot-count=50\"
 #[test]
 fn a_named_setting_may_differ_and_comes_first_while_every_other_guard_stays() {
     let directory = tempfile::tempdir().unwrap();
-    let side = |made: &Made| read(&[made.write(directory.path())]).unwrap();
+    let side = |made: &Made| read(&[made.write(directory.path())], &crate::testing::never_rebuilt).unwrap();
     let baseline = side(&Made { scenario: "[cluster]\nflags = [\"--pre-vote=true\"]\n[load]\nbuyers = 10\n", ..Made::new(1) });
     let mut tuned = Made { scenario: TUNED, ..Made::new(2) };
     let keys = settings_to_accept(&compare(&baseline, &side(&tuned), false).unwrap_err());
@@ -363,7 +365,7 @@ fn variants_of_a_matrix_may_differ_in_what_it_varied_and_in_nothing_else() {
         ..MatrixRow::new(&run.result, format!("run-{}", run.result.seed))
     };
     let matrix = MatrixResult { rows: runs.iter().map(row).collect(), ..MatrixResult::new("made".to_owned(), 1, 1, Vec::new()) };
-    let [first, second, tuned] = runs.map(|run| read(&[run.write(directory.path())]).unwrap());
+    let [first, second, tuned] = runs.map(|run| read(&[run.write(directory.path())], &crate::testing::never_rebuilt).unwrap());
     assert!(compare(&first, &second, false).is_err());
     fs::write(directory.path().join("matrix.json"), serde_json::to_vec(&matrix).unwrap()).unwrap();
     assert_eq!(compare(&first, &second, false).unwrap().differences[0].key, "load.buyers");

@@ -13,8 +13,9 @@ use crate::measuring::latency::Clock;
 use crate::measuring::operations::OutcomeCounts;
 use crate::numbers::rate;
 use crate::rendering::findings::Verbosity;
-use crate::rendering::{comparison, export, summary};
+use crate::rendering::{comparison, summary};
 use crate::testing::figures;
+use crate::writing::export;
 
 /// A random load, and what became of its operations.
 fn random_run(seed: u64) -> (Run, OutcomeCounts) {
@@ -90,7 +91,7 @@ fn assert_export_agrees(run: &Run, expected: OutcomeCounts) {
 
 /// `compare` pools the series and `latency.hlog`, which must add up to the figure that matrices and objectives read.
 pub(super) fn assert_metrics_agree(run: &Run, result: &RunResult, latency: &str) {
-    let side = comparison::read(&[run.directory.path().to_owned()]).unwrap();
+    let side = comparison::read(&[run.directory.path().to_owned()], &crate::testing::never_rebuilt).unwrap();
     let compared = comparison::compare(&side, &side, true).unwrap();
     let in_matrix = figures(result);
     for (name, bound) in

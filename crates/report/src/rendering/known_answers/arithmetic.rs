@@ -12,6 +12,7 @@ use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::statistics::LoadModel;
+use crate::rendering::load_lines::{Choice, Diagnoses};
 
 const THAW: Nanos = 6_000 * MS;
 
@@ -322,7 +323,10 @@ fn a_latency_says_that_it_leaves_out_refusals() {
     let mut history = History::lasting(1_000 * MS);
     history.order(0, MS, OrderOutcome::SoldOut, &[], false);
     history.order(0, 200 * MS, OrderOutcome::Sold { revision: 2 }, &[], true);
-    let lines = crate::rendering::load_lines::overview(&history.into_run().report.result, false);
+    let lines = crate::rendering::load_lines::overview(
+        (&history.into_run().report.result).into(),
+        Choice { is_short: false, mentions_only_buyer: true, diagnoses: Diagnoses::All },
+    );
     let (_, parts) = lines.iter().find(|(label, _)| *label == "Latency").unwrap();
     assert!(parts[0].ends_with("200 ms") && parts.concat().contains("sold-out responses are left out"), "{parts:?}");
 }

@@ -15,7 +15,7 @@ use crate::deciding::build::{Report, build};
 use crate::deciding::objectives::{ObjectiveResult, judge};
 use crate::deciding::terms::{ProgramTerms, Terms};
 use crate::measuring::latency::{Clock, LatencyLine, Timed, line_of};
-use crate::rendering::files::write;
+use crate::writing::write;
 
 pub(super) const MS: Nanos = 1_000_000;
 

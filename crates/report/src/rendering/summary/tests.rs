@@ -9,8 +9,9 @@ use super::*;
 use crate::deciding::build::describe;
 use crate::deciding::result::RunResult;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
-use crate::measuring::bottleneck::LimitResult;
+use crate::measuring::bottleneck::{LimitKind, LimitResult};
 use crate::measuring::statistics::{LoadResult, RejectedOrders, WarmUpResult};
+use crate::measuring::windows::FaultResult;
 
 fn verbose(result: &RunResult, screen: Screen) -> String {
     render_with(result, Verbosity::Verbose, screen)

@@ -9,7 +9,8 @@ const OUTAGE: &str = "outage.leader.max";
 
 /// The exit code and the first line of a gate at 10%. It also asserts that every output agrees with them.
 fn gate_of(baseline: &[PathBuf], candidate: &[PathBuf], metrics: &[&str], is_forced: bool) -> (u8, String) {
-    let (baseline, candidate) = (read(baseline).unwrap(), read(candidate).unwrap());
+    let (baseline, candidate) =
+        (read(baseline, &crate::testing::never_rebuilt).unwrap(), read(candidate, &crate::testing::never_rebuilt).unwrap());
     let rule = GateRule { threshold: 0.1, metrics: metrics.iter().map(|name| (*name).to_owned()).collect() };
     let comparison = compare_gated(&baseline, &candidate, &[], is_forced, Some(&rule)).unwrap();
     let json = serde_json::to_value(&comparison).unwrap();
