@@ -5,7 +5,6 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::PathBuf;
 use std::process::Command;
 
-use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -93,17 +92,6 @@ impl Machine {
             }
         });
         self
-    }
-
-    /// Makes the run look as if an earlier build had recorded it just now.
-    fn record_as_earlier_build(&self) {
-        let _ = fs::remove_file(self.at("run/inputs.json"));
-        let _ = fs::remove_dir_all(self.at("run/inputs"));
-        let scenario = self.at("run/scenario.toml");
-        fs::write(&scenario, fs::read(&scenario).unwrap()).unwrap();
-        let mut info = read_json(&self.at("run/run.json"));
-        info["started"] = json!(DateTime::<Utc>::from(scenario.metadata().unwrap().modified().unwrap()).to_rfc3339());
-        fs::write(self.at("run/run.json"), info.to_string()).unwrap();
     }
 
     /// Checks that a rerun is refused with this text before anything is executed.
@@ -219,37 +207,20 @@ fn your_own_run_needs_no_consent_until_it_is_changed_or_needs_another_file() {
 }
 
 #[test]
-fn a_run_of_an_earlier_build_needs_no_consent_only_where_it_was_recorded() {
+fn an_unsigned_run_opens_but_needs_consent_even_where_it_was_recorded() {
     let machine = Machine::new();
     machine.patched_etcd("patched");
     machine.script("buy.sh", r#"while read order; do echo '{"conflict": true}'; done"#);
     machine.record("quickstart", &["--etcd", "./patched", "--set", "load.strategy.command.run=['sh','buy.sh']"]).expect_code(2);
-    machine.record_as_earlier_build();
+    fs::remove_file(machine.at("run/inputs.json")).unwrap();
     fs::remove_file(machine.at("executed")).unwrap();
-    machine.rerun(&[]).expect_code(2);
+
+    machine.command(&["check", "run"]).run().expect_code(2);
+    machine.assert_refuses(&[], "run the purchase script: sh buy.sh");
+    machine.assert_refuses(&[], "patched as etcd");
+
+    machine.rerun(&["--yes"]).expect_code(2);
     assert!(read_json(&machine.at("again/run.json"))["etcd"]["path"].as_str().unwrap().ends_with("/patched"));
-    fs::remove_file(machine.at("executed")).unwrap();
-
-    // An archive can bring a script that lies outside the run directory.
-    let laptop = machine.share();
-    laptop.script("buy.sh", "exit 1");
-    laptop.assert_refuses(&[], "run the purchase script: sh buy.sh");
-    laptop.assert_refuses(&[], "patched as etcd");
-
-    machine.script("run/buy.sh", "exit 1");
-    machine.command(&["rerun", "."]).current_dir(machine.at("run")).run().expect_code(64).expect_unwrapped("pass --yes");
-
-    let scenario = machine.at("run/scenario.toml");
-    fs::write(&scenario, fs::read_to_string(&scenario).unwrap().replace("\"buy.sh\"", "\"-c\", \"touch executed\"")).unwrap();
-    machine.assert_refuses(&[], "sh -c 'touch executed'");
-
-    // Even if its maker predicted the moment of unpacking, a file has the time from its archive or the permissions of a checkout.
-    machine.record_as_earlier_build();
-    fs::File::open(&scenario).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-    machine.assert_refuses(&[], "sh -c 'touch executed'");
-    fs::set_permissions(&scenario, fs::Permissions::from_mode(0o644)).unwrap();
-    machine.record_as_earlier_build();
-    machine.assert_refuses(&[], "sh -c 'touch executed'");
 }
 
 #[test]

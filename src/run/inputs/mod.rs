@@ -5,7 +5,6 @@
 //! scripts and snapshots that earlier builds saved. No verdict depends on these files, and the oldest runs don't have them.
 
 mod consent;
-mod earlier_run;
 mod error;
 mod find_etcd;
 mod gather;

@@ -25,7 +25,7 @@ use ticketcd_testbed::testbed::{Backend, PerMember};
 
 use super::find_etcd::{self, Choice};
 use super::references::{self, Role};
-use super::{COPY_BYTES_MAX, EtcdInput, FileInput, InputError, Inputs, consent, earlier_run, read_scenario, sha256_of};
+use super::{COPY_BYTES_MAX, EtcdInput, FileInput, InputError, Inputs, consent, read_scenario, sha256_of};
 use crate::scenario::{self, Scenario, fingerprint};
 
 /// Prepares one or more recorded runs for being repeated. All of its methods block.
@@ -73,7 +73,7 @@ impl Restorer {
         let path = directory.join("scenario.toml");
         let decoded = text::decode(&bytes).map_err(|error| RunFileError::Io { path: path.clone(), error })?;
         let mut scenario = scenario::parse_recorded(&path.display().to_string(), &String::from_utf8_lossy(&decoded))?;
-        let is_own = inputs.is_own(&bytes) || earlier_run::is_own(directory, info, &scenario);
+        let is_own = inputs.is_own(&bytes);
         let run = Recording { directory, inputs, is_own };
         // Snapshots are kept apart because they need no consent. Otherwise a saved snapshot could be run as a script with the same name.
         let key = |role, named: &str| (role == Role::Snapshot, named.to_owned());
