@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::frames::Side;
 use crate::gates::Gate;
 use crate::journal::Journal;
-use crate::tap::Tap;
+use crate::tap::{Closer, Tap};
 use crate::tls::Tls;
 
 /// Bytes that are read at once, and written at once: under load, many messages.
@@ -30,8 +30,8 @@ struct Connection {
     gate: Arc<Gate>,
     /// Ends both directions, but only where they wait: no event is lost with them.
     cut: CancellationToken,
-    /// The side that ended first.
-    ended_by: OnceLock<Side>,
+    /// Who ended it first.
+    ended_by: OnceLock<Closer>,
 }
 
 /// Carries a connection until one side ends it, or `cut` does.
@@ -47,7 +47,7 @@ pub(crate) async fn carry(program: TcpStream, member: &Endpoint, tls: Option<&Tl
         let (from_member, to_member) = split(member);
         let resetting = async {
             connection.cut.run_until_cancelled(reset.cancelled()).await;
-            connection.end(Side::Member);
+            connection.end(Closer::Fault);
         };
         tokio::join!(
             connection.pump(Side::Program, from_program, to_member),
@@ -56,7 +56,7 @@ pub(crate) async fn carry(program: TcpStream, member: &Endpoint, tls: Option<&Tl
         );
     }
     // Recorded before the sockets are closed: the program may send its retry as soon as it sees the end.
-    connection.tap.into_inner().close(connection.ended_by.into_inner().unwrap_or(Side::Program)).await;
+    connection.tap.into_inner().close(connection.ended_by.into_inner().unwrap_or(Closer::Program)).await;
 }
 
 async fn connect(program: TcpStream, member: &Endpoint, tls: Option<&Tls>) -> io::Result<(Box<dyn Stream>, Box<dyn Stream>)> {
@@ -78,17 +78,17 @@ impl Connection {
     async fn pump(&self, from: Side, mut reading: impl AsyncRead + Unpin, mut writing: impl AsyncWrite + Unpin) {
         let mut chunk = vec![0; CHUNK_BYTES];
         let ended_by = loop {
-            let Some(Ok(length @ 1..)) = self.cut.run_until_cancelled(reading.read(&mut chunk)).await else { break from };
-            if let Err(side) = self.pass(from, &chunk[..length], &mut writing).await {
-                break side;
+            let Some(Ok(length @ 1..)) = self.cut.run_until_cancelled(reading.read(&mut chunk)).await else { break from.into() };
+            if let Err(closer) = self.pass(from, &chunk[..length], &mut writing).await {
+                break closer;
             }
         };
         self.end(ended_by);
     }
 
     /// A closed gate holds a request after it is recorded and a response before, so that the times are those of the program. The error
-    /// is the side that has ended the connection.
-    async fn pass(&self, from: Side, bytes: &[u8], writing: &mut (impl AsyncWrite + Unpin)) -> Result<(), Side> {
+    /// says who has ended the connection.
+    async fn pass(&self, from: Side, bytes: &[u8], writing: &mut (impl AsyncWrite + Unpin)) -> Result<(), Closer> {
         let to = if from == Side::Program { Side::Member } else { Side::Program };
         if from == Side::Member {
             self.wait_at_gate(bytes).await.ok_or(from)?;
@@ -97,7 +97,7 @@ impl Connection {
         tap.read(from, bytes);
         tap.journal.flush().await;
         if tap.journal.has_lost_response {
-            return Err(Side::Member);
+            return Err(Closer::Fault);
         }
         drop(tap);
         let was_held = from == Side::Program && self.wait_at_gate(bytes).await.ok_or(to)?;
@@ -120,10 +120,93 @@ impl Connection {
         self.cut.run_until_cancelled(self.gate.hold(bytes.len())).await.map(|()| true)
     }
 
-    fn end(&self, by: Side) {
+    fn end(&self, by: Closer) {
         if !self.cut.is_cancelled() {
             self.ended_by.get_or_init(|| by);
             self.cut.cancel();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use ticketcd_client::record::{Clock, Sink};
+    use ticketcd_history::driver::DriverIndex;
+    use ticketcd_history::event::Event;
+    use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent};
+    use ticketcd_history::{Blob, MemberIndex};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::gates::Gates;
+    use crate::journal::Traffic;
+
+    const ASKS_TO_CLOSE: &str = "POST /v3/kv/range HTTP/1.1\r\nConnection: close";
+    const RESPONSE: &str = "HTTP/1.1 200 OK\r\nContent-Length: 27\r\n\r\n{\"header\":{\"revision\":\"8\"}}";
+
+    /// What happens once the program has received the response.
+    enum Then {
+        MemberCloses,
+        FaultResets,
+    }
+
+    /// Carries one request and its response, and returns whether the record says that the program lost the connection.
+    async fn is_lost(head: &str, response: &str, then: Then) -> bool {
+        let (sink, mut events) = Sink::of_driver(DriverIndex { position: 0 }, Clock::start());
+        let gates = Gates::new(1);
+        let traffic = Arc::new(Traffic::new(sink, true, Blob::default(), None, Arc::clone(&gates)));
+        let journal = Journal::open(traffic, 1, None, MemberIndex(0));
+
+        let member_port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let endpoints = Endpoint::list(&[member_port.local_addr().unwrap().to_string()], false).unwrap();
+        let proxy_port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let mut program = TcpStream::connect(proxy_port.local_addr().unwrap()).await.unwrap();
+        let (accepted, _) = proxy_port.accept().await.unwrap();
+
+        let exchange = async {
+            let request = format!("{head}\r\nContent-Length: 2\r\n\r\n{{}}");
+            program.write_all(request.as_bytes()).await.unwrap();
+            let (mut member, _) = member_port.accept().await.unwrap();
+            member.read_exact(&mut vec![0; request.len()]).await.unwrap();
+            member.write_all(response.as_bytes()).await.unwrap();
+            program.read_exact(&mut vec![0; response.len()]).await.unwrap();
+            match then {
+                Then::MemberCloses => member.shutdown().await.unwrap(),
+                Then::FaultResets => gates.reset(Instance::default()),
+            }
+            program.read_to_end(&mut Vec::new()).await.unwrap();
+        };
+        let both = async { tokio::join!(exchange, carry(accepted, &endpoints[0], None, journal, CancellationToken::new())) };
+        tokio::time::timeout(Duration::from_secs(30), both).await.unwrap();
+
+        let mut events = std::iter::from_fn(|| events.try_recv().ok());
+        events.any(|event| matches!(event, Event::Program(ProgramEvent { change: ProgramChange::Disconnected { .. }, .. })))
+    }
+
+    #[tokio::test]
+    async fn a_close_that_the_program_asked_for_is_not_a_lost_connection() {
+        for head in [ASKS_TO_CLOSE, "POST /v3/kv/range HTTP/1.1\r\nconnection: TE, Close", "POST /v3/kv/range HTTP/1.0"] {
+            assert!(!is_lost(head, RESPONSE, Then::MemberCloses).await, "{head}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_the_program_wanted_to_keep_is_lost() {
+        for head in ["POST /v3/kv/range HTTP/1.1", "POST /v3/kv/range HTTP/1.0\r\nConnection: keep-alive"] {
+            assert!(is_lost(head, RESPONSE, Then::MemberCloses).await, "{head}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_breaks_is_lost_even_if_the_program_asked_to_close_it() {
+        assert!(is_lost(ASKS_TO_CLOSE, "", Then::MemberCloses).await, "without a response");
+        assert!(is_lost(ASKS_TO_CLOSE, &RESPONSE[..RESPONSE.len() - 1], Then::MemberCloses).await, "within the response");
+        assert!(is_lost(ASKS_TO_CLOSE, RESPONSE, Then::FaultResets).await, "by a fault");
+
+        let watch = "POST /v3/watch HTTP/1.1\r\nConnection: close";
+        let ended = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n";
+        assert!(is_lost(watch, ended, Then::MemberCloses).await, "at the end of a watch");
     }
 }

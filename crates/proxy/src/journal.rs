@@ -163,7 +163,7 @@ impl Journal {
         Arc::clone(self.traffic.gates.of(self.instance))
     }
 
-    /// The member or a fault has ended the connection.
+    /// The member or a fault has ended a connection that the program did not want to end.
     pub(crate) fn disconnected(&mut self) {
         self.push_change(ProgramChange::Disconnected { process: self.process });
     }

@@ -8,7 +8,7 @@ use ticketcd_history::{Blob, MemberIndex};
 use crate::frames::Side;
 use crate::gates::Gates;
 use crate::journal::{Journal, Traffic};
-use crate::tap::Tap;
+use crate::tap::{Closer, Tap};
 
 const PROCESS: u32 = 1;
 
@@ -23,6 +23,6 @@ pub async fn replay(chunks: impl IntoIterator<Item = (Side, impl AsRef<[u8]>)>, 
         tap.read(from, chunk.as_ref());
         tap.journal.flush().await;
     }
-    tap.close(Side::Program).await;
+    tap.close(Closer::Program).await;
     traffic.record_unrecorded().await;
 }

@@ -48,6 +48,24 @@ enum End {
     Unreadable,
 }
 
+/// Who has ended a connection.
+#[derive(Clone, Copy)]
+pub(crate) enum Closer {
+    Program,
+    Member,
+    /// A fault at the instance's gate. To the program, it looks like the member.
+    Fault,
+}
+
+impl From<Side> for Closer {
+    fn from(side: Side) -> Self {
+        match side {
+            Side::Program => Self::Program,
+            Side::Member => Self::Member,
+        }
+    }
+}
+
 pub(crate) struct Tap {
     /// None once the bytes cannot be read.
     protocol: Option<Protocol>,
@@ -108,14 +126,28 @@ impl Tap {
         }
     }
 
-    /// One side has closed the connection.
-    pub(crate) async fn close(mut self, by: Side) {
+    /// Records the end of the connection, and whether the program has lost it.
+    pub(crate) async fn close(mut self, by: Closer) {
         self.journal.read_clock();
-        self.end_above(0, &End::Closed(by));
-        if by == Side::Member {
+        let side = match by {
+            Closer::Program => Side::Program,
+            Closer::Member | Closer::Fault => Side::Member,
+        };
+        self.end_above(0, &End::Closed(side));
+        let is_lost = match by {
+            Closer::Program => false,
+            Closer::Member => !self.expects_close(),
+            Closer::Fault => true,
+        };
+        if is_lost {
             self.journal.disconnected();
         }
         self.journal.close().await;
+    }
+
+    /// Many HTTP/1 clients use a connection for one request, and leave it to the member to close it.
+    fn expects_close(&self) -> bool {
+        matches!(&self.protocol, Some(Protocol::Http1(gateway)) if gateway.expects_close())
     }
 
     fn frame(&mut self, from: Side, frame: Frame<'_>) {

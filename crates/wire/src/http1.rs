@@ -21,6 +21,8 @@ pub enum Part {
         /// The path without its query.
         path: String,
         is_head: bool,
+        /// Whether the client asks the server to close the connection after its response.
+        asks_to_close: bool,
     },
     Response {
         head: Bytes,
@@ -106,7 +108,8 @@ impl Reader {
             self.state = framing(request.headers)?;
             let path = request.path.unwrap_or_default().split('?').next().unwrap_or_default().to_owned();
             let is_head = request.method == Some("HEAD");
-            Ok(Some(Part::Request { head: self.buffer.split_to(length).freeze(), path, is_head }))
+            let asks_to_close = asks_to_close(&request);
+            Ok(Some(Part::Request { head: self.buffer.split_to(length).freeze(), path, is_head, asks_to_close }))
         } else {
             let mut response = httparse::Response::new(&mut headers);
             let Status::Complete(length) = response.parse(&self.buffer).map_err(|_| Malformed)? else { return self.wait() };
@@ -130,6 +133,17 @@ impl Reader {
     fn wait(&self) -> Result<Option<Part>, Malformed> {
         if self.buffer.len() > HEAD_BYTES_MAX { Err(Malformed) } else { Ok(None) }
     }
+}
+
+/// HTTP/1.1 keeps a connection open by default, whereas HTTP/1.0 closes it (RFC 9112, section 9.3).
+fn asks_to_close(request: &httparse::Request<'_, '_>) -> bool {
+    let has_option = |wanted: &[u8]| {
+        let headers = request.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("connection"));
+        let mut options = headers.flat_map(|header| header.value.split(|byte| *byte == b','));
+        options.any(|option| option.trim_ascii().eq_ignore_ascii_case(wanted))
+    };
+    let is_http_1_0 = request.version == Some(0);
+    has_option(b"close") || (is_http_1_0 && !has_option(b"keep-alive"))
 }
 
 fn framing(headers: &[Header<'_>]) -> Result<State, Malformed> {

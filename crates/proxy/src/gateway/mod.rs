@@ -35,6 +35,8 @@ pub(crate) struct Gateway {
     streams: u32,
     /// Of the response that is being read.
     status: u16,
+    /// Whether the last complete response was the one after which the program wanted the connection to be closed.
+    has_sent_last_response: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -43,6 +45,8 @@ struct Exchange {
     /// None for what is not recorded.
     method: Option<&'static MethodSchema>,
     is_head: bool,
+    /// Whether the program wants the connection to be closed after the response.
+    is_last: bool,
 }
 
 /// JSON values that follow each other.
@@ -64,12 +68,20 @@ impl Gateway {
         Some(())
     }
 
+    /// Whether the program has asked the member to close the connection, and has all of its responses.
+    pub(crate) fn expects_close(&self) -> bool {
+        self.has_sent_last_response && self.outstanding.is_empty()
+    }
+
     fn request(&mut self, part: Part, each: &mut Each<'_>) -> Option<()> {
         let body = &mut self.bodies[Side::Program as usize];
         match (part, self.request) {
-            (Part::Request { path, is_head, .. }, _) => {
+            (Part::Request { path, is_head, asks_to_close, .. }, _) => {
                 self.streams = self.streams.checked_add(1).filter(|_| self.outstanding.len() < PIPELINE_MAX)?;
-                let exchange = Exchange { stream: self.streams, method: grpc_method(&path).map(Method::schema), is_head };
+                let method = grpc_method(&path);
+                // A watch has no last response, so a member that ends one has interrupted the program.
+                let is_last = asks_to_close && !matches!(method, Some(Method::Watch));
+                let exchange = Exchange { stream: self.streams, method: method.map(Method::schema), is_head, is_last };
                 let path = exchange.method.map_or(path.as_str(), |method| method.path).as_bytes().into();
                 let fields = Fields { path: Some(path), ..Fields::default() };
                 each(Side::Program, Frame::Headers { stream: exchange.stream, fields, is_last: false });
@@ -93,7 +105,7 @@ impl Gateway {
     }
 
     fn response(&mut self, part: Part, each: &mut Each<'_>) -> Option<()> {
-        let Exchange { stream, method, is_head } = *self.outstanding.front()?;
+        let Exchange { stream, method, is_head, is_last } = *self.outstanding.front()?;
         let body = &mut self.bodies[Side::Member as usize];
         match (part, method) {
             // A WebSocket.
@@ -125,6 +137,7 @@ impl Gateway {
                     status => end(stream, GRPC_UNKNOWN, &format!("HTTP status {status}"), each),
                 }
                 self.outstanding.pop_front();
+                self.has_sent_last_response = is_last;
             }
             (Part::Body(_) | Part::Request { .. }, _) => {}
         }
