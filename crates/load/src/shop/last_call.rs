@@ -34,8 +34,7 @@ pub struct LastCall {
 
 impl LastCall {
     pub(super) fn new(shop: Shop, reserves_for: Duration, buyers: u32, catalogue: &Catalogue) -> Self {
-        let tickets = || catalogue.events.iter().flat_map(|event| event.kinds.iter().map(move |ticket| (event, ticket)));
-        let types: Vec<_> = tickets().map(|(event, ticket)| (event.id.clone(), ticket.kind.clone())).collect();
+        let types: Vec<_> = catalogue.offers().map(|offer| (offer.event.id.clone(), offer.ticket.kind.clone())).collect();
         Self {
             shop,
             reserves_for,
@@ -43,7 +42,7 @@ impl LastCall {
             user: catalogue.users.first().cloned().unwrap_or_default(),
             positions: types.iter().cloned().zip(0..).collect(),
             types,
-            claims: Claims::new(tickets().map(|(_, ticket)| ticket.total)),
+            claims: Claims::new(catalogue.offers().map(|offer| offer.ticket.total)),
         }
     }
 

@@ -12,6 +12,7 @@ use ticketcd_base::settings::catalogue::{ListedEvent, ListedTicket};
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types;
 use ticketcd_history::Blob;
+use ticketcd_history::web_shop::OfferIndex;
 use ticketcd_model::records::{EventRecord, Ticket, User};
 use ticketcd_model::{Cents, Keyspace, ShopKey};
 
@@ -68,15 +69,42 @@ pub struct Catalogue {
 }
 
 impl Catalogue {
+    /// Every ticket type of every event, in the order in which the history numbers them.
+    pub fn offers(&self) -> impl Iterator<Item = Offer<'_>> {
+        let events = self.events.iter().enumerate();
+        let tickets = events.flat_map(|(position, event)| event.kinds.iter().map(move |ticket| (position, ticket)));
+        tickets.zip(0..).map(|((event_position, ticket), index)| Offer {
+            index,
+            event_position,
+            event: &self.events[event_position],
+            ticket,
+        })
+    }
+
+    /// The ticket type with the largest stock. If several have that stock, it is the last of them.
+    pub fn most_plentiful(&self) -> Option<Offer<'_>> {
+        self.offers().max_by_key(|offer| offer.ticket.total)
+    }
+
     /// The tickets of all events together.
     pub fn stock(&self) -> u64 {
-        self.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum()
+        self.offers().map(|offer| offer.ticket.total.unsigned_abs()).sum()
     }
 
     /// The ordinary events, and the scarce ones.
     pub fn ordinary_and_scarce(&self) -> (&[CatalogueEvent], &[CatalogueEvent]) {
         self.events.split_at(self.events.len() - self.scarce)
     }
+}
+
+/// One ticket type of one event.
+#[derive(Clone, Copy, Debug)]
+pub struct Offer<'a> {
+    pub index: OfferIndex,
+    /// The event's position in [`Catalogue::events`].
+    pub event_position: usize,
+    pub event: &'a CatalogueEvent,
+    pub ticket: &'a CatalogueTicket,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ mod verify;
 mod vocabulary;
 
 pub use clean::{CleanUp, Removed, clean, delete_command};
-pub use generate::{Catalogue, CatalogueEvent, CatalogueTicket, Dataset, Entry};
+pub use generate::{Catalogue, CatalogueEvent, CatalogueTicket, Dataset, Entry, Offer};
 pub use load::{LoadOptions, Loaded, load};
 pub use marker::unfinished;
 pub use run_marker::Claim;

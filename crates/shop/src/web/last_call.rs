@@ -47,7 +47,7 @@ impl WebShop {
         // The orders show it if the shop stays down.
         _ = self.await_ready(0, PATIENT.time).await;
         self.record(WebShopEvent::LastCall { at: self.sink.now() }).await;
-        let types = self.catalogue.events.iter().flat_map(|event| event.kinds.iter().map(move |ticket| (&event.id, &ticket.kind)));
+        let types = self.catalogue.offers().map(|offer| (&offer.event.id, &offer.ticket.kind));
         let refusals = (0..).zip(types.zip(self.claims.unexplained())).collect_vec();
         let mut call = LastCall::default();
         let mut is_out_of_service = false;

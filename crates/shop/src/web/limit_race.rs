@@ -13,6 +13,7 @@ use ticketcd_history::event::Event;
 use super::session::{Mismatch, Session, Visitor};
 use super::template::Values;
 use super::{PATIENT, WebShop};
+use crate::dataset::Offer;
 use crate::shop::Order;
 
 /// The staged race first buys up to the limit, one ticket at a time.
@@ -67,7 +68,7 @@ impl LimitRace {
 
     /// Counts an order's tickets for its user. Call it before the order is sent if it `may_be_copied`.
     pub(super) fn begin(&self, order: &Order, may_be_copied: bool) {
-        let tickets = tickets_in(order);
+        let tickets = order.tickets().cast_signed();
         let mut state = self.state.lock();
         let claimed = state.claimed.entry((order.user.clone(), order.event.clone())).or_default();
         *claimed += tickets;
@@ -80,7 +81,7 @@ impl LimitRace {
         let mut state = self.state.lock();
         state.to_copy.retain(|waiting| waiting.key != order.key);
         if was_refused && let Some(claimed) = state.claimed.get_mut(&(order.user.clone(), order.event.clone())) {
-            *claimed -= tickets_in(order);
+            *claimed -= order.tickets().cast_signed();
         }
     }
 }
@@ -89,9 +90,8 @@ impl WebShop {
     /// Lets one user buy until a single ticket is left of the limit, and then order two at once. It leaves half of the stock to the load.
     pub(super) async fn race_limit(&self) -> Result<(), Mismatch> {
         let Some(race) = self.limit_race.as_ref().filter(|race| race.limit <= STAGED_LIMIT_MAX) else { return Ok(()) };
-        let tickets = self.catalogue.events.iter().flat_map(|event| event.kinds.iter().map(move |ticket| (event, ticket)));
-        let most_plentiful = tickets.max_by_key(|(_, ticket)| ticket.total);
-        let Some((event, ticket)) = most_plentiful.filter(|(_, ticket)| race.limit < ticket.total / 2) else { return Ok(()) };
+        let most_plentiful = self.catalogue.most_plentiful();
+        let Some(Offer { event, ticket, .. }) = most_plentiful.filter(|offer| race.limit < offer.ticket.total / 2) else { return Ok(()) };
         // The first user is raced during the load, and the second has placed the trial order.
         let user = 2 % self.users.len();
         let name = &self.catalogue.users[user];
@@ -138,10 +138,6 @@ impl WebShop {
                 .to_owned()
         })
     }
-}
-
-fn tickets_in(order: &Order) -> i64 {
-    order.items.iter().map(|(_, quantity)| quantity).sum()
 }
 
 #[cfg(test)]

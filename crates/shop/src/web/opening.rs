@@ -81,16 +81,17 @@ impl WebShop {
             events.push(OnSale { name, placeholders, first_offer: unsold.len() as OfferIndex });
             unsold.extend(event.kinds.iter().map(|ticket| AtomicI64::new(ticket.total)));
         }
+        let has_spare_ticket = catalogue.offers().any(|offer| offer.ticket.total > 1);
         Self {
             form: OrderForm::of(&api.buy.request),
             positions: catalogue.events.iter().map(|event| event.id.clone()).zip(0..).collect(),
             service: Service::new(ports.len()),
             aliases: Default::default(),
             buyers: (0..opening.buyers as usize).map(|number| browser(number, number)).collect(),
-            claims: Claims::new(catalogue.events.iter().flat_map(|event| &event.kinds).map(|ticket| ticket.total)),
+            claims: Claims::new(catalogue.offers().map(|offer| offer.ticket.total)),
             limit_race: api.limit_per_user.map(LimitRace::new),
             second_browsers,
-            has_spare_ticket: catalogue.events.iter().flat_map(|event| &event.kinds).any(|ticket| ticket.total > 1),
+            has_spare_ticket,
             first_sale: Default::default(),
             patterns: Default::default(),
             run_tag: opening.run_tag.into(),

@@ -68,7 +68,7 @@ impl WebShop {
     }
 
     fn left_by(&self, list: &OrderList) -> Vec<i64> {
-        let mut left = self.catalogue.events.iter().flat_map(|event| &event.kinds).map(|ticket| ticket.total).collect_vec();
+        let mut left = self.catalogue.offers().map(|offer| offer.ticket.total).collect_vec();
         for (offer, quantity) in list.entries.iter().flat_map(|entry| &entry.lines) {
             left[*offer as usize] = left[*offer as usize].saturating_sub(*quantity);
         }

@@ -49,22 +49,21 @@ impl WebShop {
         let before =
             |_, total, left| (left != total).then(|| format!("before the sale, the shop has {left} tickets where the dataset has {total}"));
         eventually(LAG_MAX, || self.read_stock(&before)).await?;
-        let tickets =
-            self.catalogue.events.iter().enumerate().flat_map(|(position, event)| event.kinds.iter().map(move |ticket| (position, ticket)));
-        let most_plentiful = tickets.zip(0..).max_by_key(|((_, ticket), _)| ticket.total);
-        let Some(((event, ticket), offer)) = most_plentiful.filter(|_| self.has_trial_order()) else { return Ok(false) };
+        let Some(offer) = self.catalogue.most_plentiful().filter(|_| self.has_trial_order()) else { return Ok(false) };
 
-        let (user, items) = (self.catalogue.users[self.trial_user()].clone(), vec![(ticket.kind.clone(), 1)]);
-        let order = Order { key: TRIAL, user, event: self.catalogue.events[event].id.clone(), items, due: self.sink.now() };
+        let user = self.catalogue.users[self.trial_user()].clone();
+        let items = vec![(offer.ticket.kind.clone(), 1)];
+        let order = Order { key: TRIAL, user, event: offer.event.id.clone(), items, due: self.sink.now() };
         let mut session = Session::new(Visitor::User(self.trial_user()), 0, Limits { response_bytes: RESPONSE_BYTES_MAX, ..PATIENT });
-        let id = self.place_trial_order(&mut session, &order, ticket.price.0).await?;
+        let id = self.place_trial_order(&mut session, &order, offer.ticket.price.0).await?;
         let stays_connected = session.stays_connected().await;
 
-        let after = |read, total, left| (read == offer && left == total).then(|| format!("`left` is still {left} after the trial order"));
+        let after =
+            |read, total, left| (read == offer.index && left == total).then(|| format!("`left` is still {left} after the trial order"));
         let lag = if self.api.buy.accepted.is_empty() { LAG_MAX } else { PATIENT.time };
         eventually(lag, || self.read_stock(&after)).await?;
         let FirstSale(expected) = self.first_sale_of(&order, id.as_deref());
-        eventually(lag, || self.find_trial_order(event, &expected)).await?;
+        eventually(lag, || self.find_trial_order(offer.event_position, &expected)).await?;
         Ok(stays_connected)
     }
 
