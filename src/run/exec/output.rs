@@ -5,9 +5,9 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use ticketcd_client::record::ProgramOutput;
 use ticketcd_history::program::Instance;
-use ticketcd_history::secrets;
-use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncRead, AsyncWriteExt as _};
 
 /// A longer line is broken, and what does not fit into the log goes only to standard error.
 const LINE_BYTES_MAX: u64 = 64 << 10;
@@ -29,23 +29,17 @@ impl Output {
 
     /// Returns when the pipe is closed.
     pub(super) async fn copy(&mut self, pipe: impl AsyncRead + Unpin) {
-        let mut pipe = BufReader::new(pipe);
+        let mut output = ProgramOutput::new(pipe, LINE_BYTES_MAX);
         let mut terminal = tokio::io::stderr();
-        let mut masked = secrets::Stream::of_program();
-        let mut is_over = false;
-        while !is_over {
-            let mut piece = Vec::new();
-            is_over = !matches!((&mut pipe).take(LINE_BYTES_MAX).read_until(b'\n', &mut piece).await, Ok(1..));
-            let piece = masked.pass(&piece);
-            if piece.is_empty() {
-                continue;
-            }
+        while let Some(piece) = output.next_line().await {
             let mut line = [self.lead.as_bytes(), &piece].concat();
             // Neither a full disk nor a closed terminal is to stop the program.
-            if self.logged < LOG_BYTES_MAX && self.log.write_all(&line[self.lead.len()..]).is_ok() {
+            if self.logged < LOG_BYTES_MAX && self.log.write_all(&piece).is_ok() {
                 self.logged += line.len();
             }
-            line.extend((line.last() != Some(&b'\n')).then_some(b'\n'));
+            if !line.ends_with(b"\n") {
+                line.push(b'\n');
+            }
             let _ = terminal.write_all(&line).await;
         }
         let _ = terminal.flush().await;

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
+use ticketcd_client::record::ProgramOutput;
 use ticketcd_history::secrets;
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use tokio::io::AsyncRead;
 
 use super::error::ScriptError;
 
@@ -48,19 +49,9 @@ impl ScriptLog {
     /// Keeps what another process writes, each line with the process's number before it, until it ends.
     pub async fn keep(&self, output: impl AsyncRead + Unpin) {
         let process = self.processes.fetch_add(1, Ordering::Relaxed) + 1;
-        let mut output = BufReader::new(output);
-        let mut line = Vec::new();
-        let mut masked = secrets::Stream::of_program();
-        loop {
-            line.clear();
-            let is_over = !matches!((&mut output).take(PIECE_BYTES_MAX).read_until(b'\n', &mut line).await, Ok(1..));
-            let piece = masked.pass(&line);
-            if !piece.is_empty() {
-                self.write(process, &piece);
-            }
-            if is_over {
-                break;
-            }
+        let mut output = ProgramOutput::new(output, PIECE_BYTES_MAX);
+        while let Some(line) = output.next_line().await {
+            self.write(process, &line);
         }
     }
 
