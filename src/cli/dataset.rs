@@ -232,9 +232,8 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
                 let json = json!({
                     "prefix": prefix, "written": written, "already_existed": skipped, "users": users, "events": events, "seed": seed,
                 });
-                // The command would also delete the runs that have longer prefixes.
-                if let Some(foreign) = foreign.as_mut().filter(|foreign| foreign.count > 0 && other_prefixes.is_empty()) {
-                    foreign.delete_command = Some(dataset::delete_command(&connection.etcdctl(), &keys));
+                if let Some(foreign) = &mut foreign {
+                    foreign.delete_command = dataset::delete_command(&connection.etcdctl(), &keys, foreign, &other_prefixes);
                 }
                 Done { sentence, json, foreign }.beside(&other_prefixes)
             })

@@ -33,10 +33,14 @@ pub async fn clean(keys: &Keyspace, target: &Target, progress: impl FnMut(Progre
     clean_up.remove_all(progress).await.map(|()| clean_up.removed.keys)
 }
 
-/// The shell command that deletes every key under a prefix, whoever wrote it.
-pub fn delete_command(etcdctl: &str, keys: &Keyspace) -> String {
+/// The shell command that deletes every key under a prefix, whoever wrote it. `None` if no foreign key is left, or if the command would
+/// also delete the runs under `other_prefixes`.
+pub fn delete_command(etcdctl: &str, keys: &Keyspace, foreign: &ForeignKeys, other_prefixes: &[String]) -> Option<String> {
+    if foreign.count == 0 || !other_prefixes.is_empty() {
+        return None;
+    }
     let end_of_options = if keys.prefix().starts_with('-') { "-- " } else { "" };
-    format!("{etcdctl} del --prefix {end_of_options}{}", shell::word(keys.prefix()))
+    Some(format!("{etcdctl} del --prefix {end_of_options}{}", shell::word(keys.prefix())))
 }
 
 /// What a clean-up has removed so far.
@@ -124,12 +128,8 @@ impl<'a> CleanUp<'a> {
         if self.foreign == ForeignKeys::default() {
             return None;
         }
-        let mut foreign = self.foreign.clone();
-        // The command would also delete the runs that have longer prefixes.
-        if foreign.count > 0 && self.ownership.other_prefixes.is_empty() {
-            foreign.delete_command = etcdctl.map(|etcdctl| delete_command(etcdctl, self.keys));
-        }
-        Some(foreign)
+        let delete_command = etcdctl.and_then(|etcdctl| delete_command(etcdctl, self.keys, &self.foreign, &self.other_prefixes()));
+        Some(ForeignKeys { delete_command, ..self.foreign.clone() })
     }
 
     /// Revokes the leases of the prefix, which removes the keys that are attached to them. All other keys stay.
