@@ -2,6 +2,7 @@
 //! an error are made of.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::LazyLock;
 
 use itertools::Itertools;
@@ -25,8 +26,8 @@ pub struct Key {
 
 /// What the value of a key is.
 pub enum Kind {
-    /// A value, by the name of its type: "time", "integer".
-    Plain(String),
+    /// A value that has no keys of its own.
+    Plain(ValueType),
     /// A table whose keys are listed under its path.
     Table,
     /// A table of which exactly one key is written; the keys are listed under its path.
@@ -35,6 +36,66 @@ pub enum Kind {
     List,
     /// Anything that is listed at another path.
     As(String),
+}
+
+/// The type of a plain value. It is displayed as its name in the reference.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ValueType {
+    Boolean,
+    Integer,
+    Number,
+    Text,
+    Time,
+    Rate,
+    /// The bound of an objective.
+    Bound,
+    /// One or more members.
+    Target,
+    TimeScale,
+    /// Text for all members, or for each of them.
+    PerMember,
+    /// One of the key's named values.
+    Choice,
+    /// A table with keys of the user's choice.
+    Table,
+    List(Box<ValueType>),
+    /// A list of what is described at another path.
+    ListAs(String),
+}
+
+impl ValueType {
+    /// How to write a value, if the type's name does not say that. For a list, this is about its entries.
+    pub(super) fn explanation(&self) -> Option<&'static str> {
+        match self {
+            Self::Rate => Some("operations per second, or a percentage such as `\"60%\"`"),
+            Self::Target => {
+                Some("`leader`, `follower`, `any`, `minority`, `majority`, `all`, a member such as `m1`, or in a fault a list of members")
+            }
+            Self::List(entry) => entry.explanation(),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for ValueType {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Boolean => "`true` or `false`",
+            Self::Integer => "integer",
+            Self::Number => "number",
+            Self::Text => "text",
+            Self::Time => "time",
+            Self::Rate => "rate",
+            Self::Bound => "number, with or without a unit",
+            Self::Target => "target",
+            Self::TimeScale => "`auto`, or a number from 1 to 10",
+            Self::PerMember => "text, or a list with one for each member",
+            Self::Choice => "choice",
+            Self::Table => "table",
+            Self::List(entry) => return write!(formatter, "list of: {entry}"),
+            Self::ListAs(path) => return write!(formatter, "list of: {path}"),
+        })
+    }
 }
 
 /// A table of a scenario, with its keys in the order of the reference.
@@ -96,8 +157,8 @@ impl Walk<'_> {
     /// What a node is, with its named values. Tables in it become sections, which `about` describes where they do not themselves.
     fn kind(&mut self, path: &str, node: &Value, about: &str) -> (Kind, Choices) {
         let (target, definition) = self.resolve(node);
-        if let Some(words) = words_of_definition(&definition) {
-            return (Kind::Plain(words.to_owned()), Vec::new());
+        if let Some(value_type) = type_of_definition(&definition) {
+            return (Kind::Plain(value_type), Vec::new());
         }
         if let Some((_, original)) = self.expanded.iter().find(|(name, _)| *name == definition) {
             return (Kind::As(original.clone()), named_choices(&target));
@@ -114,12 +175,12 @@ impl Walk<'_> {
             self.choice(path, choices, named_choices(&target), &about)
         } else if let Some(items) = target.get("items") {
             match self.kind(&format!("{path}[]"), items, "") {
-                (Kind::Plain(words), choices) => (Kind::Plain(format!("list of: {words}")), choices),
-                (Kind::As(original), _) => (Kind::Plain(format!("list of: {original}")), Vec::new()),
+                (Kind::Plain(entry), choices) => (Kind::Plain(ValueType::List(Box::new(entry))), choices),
+                (Kind::As(original), _) => (Kind::Plain(ValueType::ListAs(original)), Vec::new()),
                 _ => (Kind::List, Vec::new()),
             }
         } else {
-            (Kind::Plain(words_of_type(&target).to_owned()), Vec::new())
+            (Kind::Plain(json_type(&target)), Vec::new())
         }
     }
 
@@ -133,7 +194,7 @@ impl Walk<'_> {
             return (kind, named);
         }
         if !choices.iter().any(has_keys) {
-            return (Kind::Plain("choice".to_owned()), named);
+            return (Kind::Plain(ValueType::Choice), named);
         }
         let (at, mut keys) = (self.sections.len(), Vec::new());
         for table in choices {
@@ -168,31 +229,29 @@ fn has_keys(node: &Value) -> bool {
     node["properties"].is_object()
 }
 
-/// What a definition of a value is, in words.
-fn words_of_definition(name: &str) -> Option<&'static str> {
+/// The type that one of the schema's definitions stands for, if it is a plain value.
+fn type_of_definition(name: &str) -> Option<ValueType> {
     Some(match name {
-        "Span" => "time",
-        "Rate" => "rate: operations per second, or a percentage such as `\"60%\"`",
-        "Bound" => "number, with or without a unit",
-        "Target" => {
-            "target: `leader`, `follower`, `any`, `minority`, `majority`, `all`, a member such as `m1`, or in a fault a list of members"
-        }
-        "TimeScale" => "`auto`, or a number from 1 to 10",
-        "PerMember" => "text, or a list with one for each member",
+        "Span" => ValueType::Time,
+        "Rate" => ValueType::Rate,
+        "Bound" => ValueType::Bound,
+        "Target" => ValueType::Target,
+        "TimeScale" => ValueType::TimeScale,
+        "PerMember" => ValueType::PerMember,
         _ => return None,
     })
 }
 
-fn words_of_type(node: &Value) -> &'static str {
+fn json_type(node: &Value) -> ValueType {
     let kind = &node["type"];
     // What is optional may be null too.
     let kind = kind.as_array().and_then(|kinds| kinds.iter().find(|kind| *kind != "null")).unwrap_or(kind);
     match kind.as_str() {
-        Some("integer") => "integer",
-        Some("number") => "number",
-        Some("object") => "table",
-        Some("boolean") => "`true` or `false`",
-        _ => "text",
+        Some("integer") => ValueType::Integer,
+        Some("number") => ValueType::Number,
+        Some("object") => ValueType::Table,
+        Some("boolean") => ValueType::Boolean,
+        _ => ValueType::Text,
     }
 }
 

@@ -6,7 +6,7 @@ use ticketcd_base::settings::units::Span;
 use toml::{Table, Value};
 
 use super::Source;
-use super::keys::{Key, Kind, Section, join};
+use super::keys::{Key, Kind, Section, ValueType, join};
 use super::validate::validate;
 
 /// What the keys at or below a path need, besides their required neighbours, before the validation gets to them.
@@ -50,17 +50,12 @@ pub(super) fn range_of(key: &Key, sections: &[Section]) -> Option<String> {
 
 /// Values that are likely to be out of range. The schema does not tell how many bits an integer has.
 fn extremes(key: &Key) -> Vec<Value> {
-    match type_of(key) {
-        "time" => vec![Span::MAX.to_string().into()],
-        "integer" => [i64::MAX, u32::MAX.into(), u16::MAX.into(), u8::MAX.into(), 0].map(Value::from).into(),
-        "number" | "rate" => vec![1e12.into()],
+    match key.kind {
+        Kind::Plain(ValueType::Time) => vec![Span::MAX.to_string().into()],
+        Kind::Plain(ValueType::Integer) => [i64::MAX, u32::MAX.into(), u16::MAX.into(), u8::MAX.into(), 0].map(Value::from).into(),
+        Kind::Plain(ValueType::Number | ValueType::Rate) => vec![1e12.into()],
         _ => Vec::new(),
     }
-}
-
-fn type_of(key: &Key) -> &str {
-    let Kind::Plain(words) = &key.kind else { return "" };
-    words.split(':').next().unwrap_or_default()
 }
 
 /// The smallest scenario in which a key has this value.
@@ -72,9 +67,9 @@ fn scenario_with(key: &Key, value: Value, sections: &[Section]) -> Option<Table>
     for step in key.path.split('.') {
         let neighbours = &sections.iter().find(|section| section.path == path)?.keys;
         for required in neighbours.iter().filter(|other| (other.is_required || other.path == "fault[].at") && other.name != step) {
-            let sample = match type_of(required) {
-                "time" => "1s".into(),
-                "integer" | "number" | "rate" => 1.into(),
+            let sample = match required.kind {
+                Kind::Plain(ValueType::Time) => "1s".into(),
+                Kind::Plain(ValueType::Integer | ValueType::Number | ValueType::Rate) => 1.into(),
                 _ => samples.get(&required.name)?.clone(),
             };
             table.entry(&required.name).or_insert(sample);

@@ -4,7 +4,7 @@ use itertools::Itertools;
 use toml::Value;
 
 use super::in_toml;
-use super::keys::{Key, Kind, Section, sections};
+use super::keys::{Key, Kind, Section, ValueType, sections};
 use super::ranges::range_of;
 
 /// A value that at least this many keys share is explained once, before the tables.
@@ -97,9 +97,9 @@ fn heading(section: &Section) -> String {
 
 /// The values of a key that need an explanation, and the explanations.
 fn explained(key: &Key) -> Vec<(String, String)> {
-    let Kind::Plain(words) = &key.kind else { return Vec::new() };
-    match words.split_once(": ") {
-        Some((word, meaning)) if word != "list of" => vec![(word.to_owned(), meaning.to_owned())],
+    let Kind::Plain(value_type) = &key.kind else { return Vec::new() };
+    match value_type.explanation() {
+        Some(meaning) if !matches!(value_type, ValueType::List(_)) => vec![(value_type.to_string(), meaning.to_owned())],
         _ => key.choices.iter().map(|(name, description)| (format!("`\"{name}\"`"), description.clone())).collect(),
     }
 }
@@ -132,10 +132,11 @@ fn row(key: &Key, range: Option<String>, is_choice: bool, common: &[(String, Str
     let Key { path, name, .. } = key;
     let value = match &key.kind {
         Kind::Plain(_) if is_common => explained.iter().map(|(value, _)| value).join(" or "),
-        // Also within a list: "list of: target".
-        Kind::Plain(words) => {
-            common.iter().fold(words.clone(), |words, (value, meaning)| words.replace(&format!("{value}: {meaning}"), value))
-        }
+        Kind::Plain(value_type) => match value_type.explanation() {
+            // A common type is explained once for the whole page, even if this key has a list of it.
+            Some(meaning) if !common.iter().any(|(_, common_meaning)| common_meaning == meaning) => format!("{value_type}: {meaning}"),
+            _ => value_type.to_string(),
+        },
         Kind::Table => format!("[table](#{})", anchor(path)),
         Kind::Choice => format!("[choice](#{})", anchor(path)),
         Kind::List => format!("[list of tables](#{})", anchor(path)),

@@ -6,7 +6,7 @@ use ticketcd_report::comparison::etcd_flag;
 use toml::{Table, Value};
 
 use crate::cli::Cli;
-use crate::scenario::keys::{Kind, sections};
+use crate::scenario::keys::{Kind, ValueType, sections};
 use crate::scenario::{Override, Scenario};
 
 /// Other names for scenario keys: ticketcd's own flags, and the etcd flags that ticketcd derives from a key.
@@ -251,7 +251,7 @@ fn unquoted(value: &str) -> String {
 fn is_boolean(key: &str) -> bool {
     let path = key.split('.').map(|step| if step.parse::<usize>().is_ok() { "[]" } else { step }).join(".").replace(".[]", "[]");
     let mut keys = sections().into_iter().flat_map(|section| section.keys);
-    keys.any(|known| known.path == path && matches!(&known.kind, Kind::Plain(kind) if kind.contains("`true`")))
+    keys.any(|known| known.path == path && matches!(known.kind, Kind::Plain(ValueType::Boolean)))
 }
 
 fn value_at(scenario: &Scenario, key: &str) -> Option<Value> {
