@@ -35,6 +35,8 @@ pub struct Override {
     value: Option<Value>,
     /// The flag and its value as the user typed them, for errors to quote.
     typed: Option<String>,
+    /// Whether other variants of a matrix have another value in its place.
+    is_varied: bool,
     intent: Intent,
     origin: Option<FromFault>,
 }
@@ -67,7 +69,7 @@ impl Override {
 
     /// Removes the key or the list entry at a dotted `path`, if the scenario has it.
     pub fn unset(path: impl Into<String>) -> Self {
-        Self { path: path.into(), value: None, typed: None, intent: Intent::Stated, origin: None }
+        Self { path: path.into(), value: None, typed: None, is_varied: false, intent: Intent::Stated, origin: None }
     }
 
     /// Replaces the scenario's faults with those of `--fault`.
@@ -86,6 +88,12 @@ impl Override {
     #[must_use]
     pub(crate) fn in_passing(self, tolerated: &'static [&'static str]) -> Self {
         Self { intent: Intent::InPassing { tolerated }, ..self }
+    }
+
+    /// Marks a setting of `--vary` or `--with`.
+    #[must_use]
+    pub(crate) fn varied(self) -> Self {
+        Self { is_varied: true, ..self }
     }
 
     /// Makes errors point into this argument of `--fault`.
@@ -203,9 +211,8 @@ impl Override {
         self.value.as_ref().is_none_or(is_off)
     }
 
-    /// Whether other variants of a matrix have another value in its place.
     pub(super) fn is_varied(&self) -> bool {
-        self.typed.as_deref().is_some_and(|typed| typed.starts_with("--vary ") || typed.starts_with("--with "))
+        self.is_varied
     }
 
     /// Advice for a rejected value that looks like several values.

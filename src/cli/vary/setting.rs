@@ -167,7 +167,7 @@ impl Setting {
             Change::To(text) => Override::from_flag("", &self.key, text),
             Change::Default | Change::Off => Override::unset(&self.key),
         };
-        Some(change.typed_as(self.typed.clone()))
+        Some(change.typed_as(self.typed.clone()).varied())
     }
 
     /// `fault=off` works like `--no-faults`, which also drops the objectives about faults.

@@ -92,7 +92,7 @@ fn a_flag_may_make_a_setting_of_the_file_idle() {
     let text = "load.workload.kv = { range = 1, limit = 5 }";
     file(Run, text, &["load.workload.kv.only=put"]).unwrap();
     assert!(file(Run, text, &["load.workload.kv.only=put", "load.workload.kv.limit=6"]).is_err());
-    let varied = Override::new("load.workload.kv.only", "put").typed_as("--vary only=put".to_owned());
+    let varied = Override::new("load.workload.kv.only", "put").typed_as("--vary only=put".to_owned()).varied();
     load_with("kv", &[Override::from_flag("--set", "load.workload.kv.limit", "6"), varied]).unwrap();
 }
 
