@@ -18,7 +18,7 @@ use super::ending::record_failure;
 use super::output::Judged;
 use super::recorded::{self, Consent};
 use super::run_flags::RunFlags;
-use super::series::{PlannedRun, Policy, run_series};
+use super::series::{Policy, SeriesEntry, run_series};
 use super::{Exit, Failure, note_wrapped, print_as, shown};
 use crate::scenario::Scenario;
 
@@ -66,7 +66,7 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
     let repetitions = flags.runs.unwrap_or(1);
     // One repetition after the other: what changes on the machine meanwhile affects all variants alike.
     let runs = seeds(seed, repetitions).into_iter().zip(1..).flat_map(|(seed, number)| {
-        variants.iter().map(move |Variant { name: variant, scenario, .. }| PlannedRun {
+        variants.iter().map(move |Variant { name: variant, scenario, .. }| SeriesEntry {
             variant: variant.clone(),
             directory: if repetitions > 1 { format!("{variant}-{number}") } else { variant.clone() },
             scenario: scenario.clone(),
@@ -83,7 +83,7 @@ pub(super) async fn replan(
     variant: Option<&str>,
     etcd: Option<String>,
     consent: Consent,
-) -> Result<(MatrixResult, Vec<PlannedRun>), Failure> {
+) -> Result<(MatrixResult, Vec<SeriesEntry>), Failure> {
     let refused = |reason: String| Failure::Usage(format!("cannot rerun {}: {reason}", matrix.display()));
     let mut recorded = read_matrix(matrix).ok_or_else(|| refused("its matrix.json cannot be read".to_owned()))?;
     if let Some(variant) = variant {
@@ -105,8 +105,8 @@ pub(super) async fn replan(
     let recordings: Vec<_> = recorded.rows.iter().map(read).collect::<Result<_, Failure>>()?;
     let seeds = recordings.iter().map(|(_, info)| info.seed).collect_vec();
     let scenarios = recorded::scenarios(matrix, recordings, etcd, consent).await?;
-    let runs: Vec<PlannedRun> = izip!(&recorded.rows, scenarios, seeds)
-        .map(|(row, scenario, seed)| PlannedRun { variant: row.variant.clone(), directory: row.directory.clone(), scenario, seed })
+    let runs: Vec<SeriesEntry> = izip!(&recorded.rows, scenarios, seeds)
+        .map(|(row, scenario, seed)| SeriesEntry { variant: row.variant.clone(), directory: row.directory.clone(), scenario, seed })
         .collect();
     if runs.is_empty() {
         return Err(refused("it contains no runs".to_owned()));
@@ -210,7 +210,7 @@ pub(super) fn seeds(first: u64, count: u32) -> Vec<u64> {
 
 /// Makes one run after the other, and shows them in one table.
 pub(super) async fn run_matrix(
-    runs: Vec<PlannedRun>,
+    runs: Vec<SeriesEntry>,
     variants: Vec<VariantResult>,
     repetitions: u32,
     flags: &RunFlags,
@@ -235,7 +235,7 @@ pub(super) async fn run_matrix(
 }
 
 /// `optimistic on 3.5.30, seed 7`, or `kv with load.buyers=8`.
-fn label(run: &PlannedRun, variants: &[VariantResult], repetitions: u32) -> String {
+fn label(run: &SeriesEntry, variants: &[VariantResult], repetitions: u32) -> String {
     let settings = variants.iter().filter(|variant| variant.variant == run.variant).flat_map(|variant| &variant.settings);
     let varied = settings.filter(|setting| !["load.strategy", "cluster.etcd"].contains(&setting.key.as_str())).join(" ");
     let varied = if varied.is_empty() { varied } else { format!(" with {varied}") };

@@ -36,9 +36,9 @@ use crate::scenario::types::TimeScale;
 /// What a run takes beside its load: the start, the drain, the audits and the checks.
 const AROUND_LOAD: Duration = Duration::from_secs(25);
 
-/// A run that is to be made.
+/// One run of a series, before it begins.
 #[derive(Clone)]
-pub(super) struct PlannedRun {
+pub(super) struct SeriesEntry {
     pub(super) variant: String,
     /// Where it is recorded, relative to the series.
     pub(super) directory: String,
@@ -75,14 +75,14 @@ pub(super) struct Completed {
 
 struct Series<'a> {
     /// The runs that have not begun, each with its label in `not_run` of the matrix.
-    pending: VecDeque<(PlannedRun, String)>,
+    pending: VecDeque<(SeriesEntry, String)>,
     /// The same for the runs that mostly wait. One at a time runs beside the others.
-    background: VecDeque<(PlannedRun, String)>,
+    background: VecDeque<(SeriesEntry, String)>,
     /// How many runs are in progress: apart from the background, and in it.
     busy: usize,
     is_background_busy: bool,
     /// Those that are to be repeated, and the directories of all that ever were.
-    to_repeat: VecDeque<(PlannedRun, String)>,
+    to_repeat: VecDeque<(SeriesEntry, String)>,
     repeated: Vec<String>,
     /// Whether a result has ended the series. The runs in progress go on.
     is_stopped: bool,
@@ -99,7 +99,7 @@ struct Series<'a> {
 
 /// Runs a series. `matrix` has no row yet, and a label for each of the `runs`.
 pub(super) async fn run_series(
-    mut runs: Vec<PlannedRun>,
+    mut runs: Vec<SeriesEntry>,
     mut matrix: MatrixResult,
     policy: Policy,
     flags: &RunFlags,
@@ -171,7 +171,7 @@ pub(super) fn keep_violation(exit: Exit, ended: Result<(), Failure>) -> Result<(
 }
 
 impl Suite for Series<'_> {
-    type Key = (PlannedRun, String);
+    type Key = (SeriesEntry, String);
     type Error = Failure;
 
     fn plan(&mut self, running: usize) -> Result<Option<(Self::Key, RunOptions)>, Failure> {
@@ -251,7 +251,7 @@ impl Suite for Series<'_> {
 }
 
 impl Series<'_> {
-    fn next_in_background(&mut self) -> Result<Option<(PlannedRun, String)>, Failure> {
+    fn next_in_background(&mut self) -> Result<Option<(SeriesEntry, String)>, Failure> {
         if self.is_background_busy {
             return Ok(None);
         }
@@ -264,7 +264,7 @@ impl Series<'_> {
         Ok(self.background.pop_front())
     }
 
-    fn next_job(&mut self, running: usize) -> Result<Option<(PlannedRun, String)>, Failure> {
+    fn next_job(&mut self, running: usize) -> Result<Option<(SeriesEntry, String)>, Failure> {
         let is_first = running == 0 && self.completed.matrix.rows.is_empty();
         if !is_first && self.pending.front().is_some_and(|(run, _)| !self.has_time_for(run)) {
             let runs = std::mem::take(&mut self.pending);
@@ -281,13 +281,13 @@ impl Series<'_> {
     }
 
     /// Whether a run that begins now ends within the budget, and leaves time for those that are to be repeated.
-    fn has_time_for(&self, run: &PlannedRun) -> bool {
-        let needed: Duration = self.to_repeat.iter().map(|(run, _)| run).chain([run]).map(PlannedRun::estimate).sum();
+    fn has_time_for(&self, run: &SeriesEntry) -> bool {
+        let needed: Duration = self.to_repeat.iter().map(|(run, _)| run).chain([run]).map(SeriesEntry::estimate).sum();
         self.policy.budget.is_none_or(|budget| self.began.elapsed() + needed <= budget)
     }
 
     /// Takes runs that have not begun out of the plan.
-    fn leave_out(&mut self, runs: VecDeque<(PlannedRun, String)>) -> Result<(), Failure> {
+    fn leave_out(&mut self, runs: VecDeque<(SeriesEntry, String)>) -> Result<(), Failure> {
         let left_out: Vec<String> = runs.into_iter().map(|(_, label)| label).collect();
         let Completed { matrix, directory, .. } = &mut self.completed;
         matrix.leave_out(&left_out);
@@ -295,7 +295,7 @@ impl Series<'_> {
     }
 
     /// Keeps the directory of a run under another name, and plans the run again.
-    fn repeat(&mut self, run: PlannedRun, label: String, first_try: &Finished, reason: String) -> Result<(), Failure> {
+    fn repeat(&mut self, run: SeriesEntry, label: String, first_try: &Finished, reason: String) -> Result<(), Failure> {
         let name = format!("{}-first-try", run.directory);
         let kept = self.completed.directory.join(&name);
         fs::rename(&first_try.directory, &kept).map_err(cannot_write(&kept))?;
@@ -313,7 +313,7 @@ impl Series<'_> {
     }
 }
 
-impl PlannedRun {
+impl SeriesEntry {
     /// A run that demands a concurrency keeps a queue at its cluster. It would starve others, as would the heaviest runs of the suite.
     fn saturates(&self) -> bool {
         self.scenario.load.in_flight_min.is_some() || self.scenario.verify.alone
@@ -420,9 +420,9 @@ pub(super) fn record_interruption(matrix: &mut MatrixResult, interrupted: &Cance
 }
 
 /// Finds out before the first run whether there is each etcd, and whether it accepts its flags.
-async fn check_releases(runs: &[PlannedRun], flags: &RunFlags) -> Result<(), Failure> {
+async fn check_releases(runs: &[SeriesEntry], flags: &RunFlags) -> Result<(), Failure> {
     let mut checked = Vec::new();
-    for PlannedRun { scenario, seed, .. } in
+    for SeriesEntry { scenario, seed, .. } in
         runs.iter().filter(|run| matches!(run.scenario.cluster.backend, Backend::Local | Backend::Docker))
     {
         if !checked.contains(&&scenario.cluster) {

@@ -23,7 +23,7 @@ use super::kubernetes_flags::KubernetesFlags;
 use super::output::{Judged, append_step_summary};
 use super::run::new_seed;
 use super::run_flags::{BackendFlags, EXISTING, ExternalFlags, RunFlags, etcd_override};
-use super::series::{PlannedRun, Policy, run_series};
+use super::series::{Policy, SeriesEntry, run_series};
 use super::skip_flag::SkipFlag;
 use super::{Exit, Failure, matrix, print_as, shown};
 use crate::run::{self, RunError};
@@ -164,7 +164,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 }
 
 /// The runs of all passes through the suite, each with its seed and its configuration.
-fn plan(scenarios: &[Scenario], seed: u64, rounds: u32, mut configurator: Option<Configurator>) -> (Vec<PlannedRun>, Configurations) {
+fn plan(scenarios: &[Scenario], seed: u64, rounds: u32, mut configurator: Option<Configurator>) -> (Vec<SeriesEntry>, Configurations) {
     let (mut runs, mut configurations) = (Vec::new(), Configurations::default());
     for (seed, round) in matrix::seeds(seed, rounds).into_iter().zip(1..) {
         let mut random = stream(seed, "configurations", 0);
@@ -175,7 +175,7 @@ fn plan(scenarios: &[Scenario], seed: u64, rounds: u32, mut configurator: Option
                 configurations.runs.insert(directory.clone(), configurator.configure(&mut scenario, round == 1, &mut random));
                 configurations.possible_pairs = configurator.possible_pairs() as u64;
             }
-            runs.push(PlannedRun { variant, directory, scenario, seed });
+            runs.push(SeriesEntry { variant, directory, scenario, seed });
         }
     }
     (runs, configurations)
@@ -234,7 +234,7 @@ pub(super) fn policy(jobs: Option<u8>, budget: Option<Span>) -> Policy {
 
 /// Makes the runs of the suite up to the first violation, and shows their common verdict.
 pub(super) async fn run_plan(
-    runs: Vec<PlannedRun>,
+    runs: Vec<SeriesEntry>,
     rounds: u32,
     verification: Verification,
     policy: Policy,
