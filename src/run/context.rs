@@ -23,19 +23,20 @@ use ticketcd_history::snapshot::SnapshotStage;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{MemberIndex, Revision, nanos};
 use ticketcd_judge::explain::Explain as _;
-use ticketcd_load::workload::{SeedError, WorkloadPlan};
+use ticketcd_load::workload::SeedError;
+use ticketcd_model::Keyspace;
 use ticketcd_shop::dataset::{Catalogue, RETRY_TIMEOUT, Target};
 use ticketcd_testbed::fault::{grow, make_leader};
-use ticketcd_testbed::testbed::{Route, StartOptions, Testbed, TestbedError};
+use ticketcd_testbed::testbed::{Cluster, Route, StartOptions, Testbed, TestbedError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::control_plane::ControlPlane;
 use super::host;
-use super::setup::{LoadOrigin, Setup, purchase_date};
-use crate::drivers::{Assignment, Drivers};
-use crate::scenario::Scenario;
+use super::plan::{StartPart, write_info};
+use super::resources::Resources;
+use crate::drivers::{Drivers, Placement};
 use crate::tasks::spawn;
 
 /// How long the members get to elect a leader when the cluster is new, and after everything was healed.
@@ -53,10 +54,9 @@ const STOPPED_READING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The revision at which the collectors begin on a new cluster.
 const FIRST_REVISION: Revision = 1;
 
-/// A run on a testbed that is up, with everything that observes it.
+/// A run on a testbed that is up, with everything that observes it. It has no settings: each phase gets its own part of the plan.
 pub(super) struct RunContext<'run> {
-    pub(super) scenario: &'run Scenario,
-    pub(super) setup: &'run Setup,
+    pub(super) resources: &'run Resources,
     pub(super) control: &'run ControlPlane,
     pub(super) sink: Sink,
     /// Ends the load early: on Ctrl-C, when a check reports a violation, or when the history cannot be written.
@@ -115,16 +115,28 @@ pub(super) fn target(mut clients: Vec<Client>, sink: Sink, stop: CancellationTok
 }
 
 /// Starts the drivers of a run, or connects to their pods, if it has any. Each has its own queue in the recorder.
-pub(super) async fn start_drivers(setup: &Setup, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Option<Arc<Drivers>>, InvalidReason> {
-    let LoadOrigin::Drivers(placement) = &setup.load else { return Ok(None) };
-    let throttle = setup.guard.as_ref().map(|guard| guard.throttle());
-    let drivers = Drivers::start(placement.clone(), queues, throttle, sink).await.map_err(failed(RunStep::Start))?;
+pub(super) async fn start_drivers(
+    plan: &StartPart<'_>,
+    resources: &Resources,
+    queues: Vec<DriverQueue>,
+    sink: &Sink,
+) -> Result<Option<Arc<Drivers>>, InvalidReason> {
+    if !plan.has_drivers {
+        return Ok(None);
+    }
+    let placement = match resources.site.pod() {
+        Some(in_pod) => Placement::Pods { addresses: in_pod.drivers.clone(), token: in_pod.token.clone() },
+        None => Placement::Processes { program: plan.supervisor.to_owned() },
+    };
+    let throttle = resources.guard.as_ref().map(|guard| guard.throttle());
+    let drivers = Drivers::start(placement, queues, throttle, sink).await.map_err(failed(RunStep::Start))?;
     Ok(Some(Arc::new(drivers)))
 }
 
 /// Starts the testbed, waits until it is healthy, begins to observe it, and writes `run.json`.
 pub(super) async fn start_testbed<'run>(
-    setup: &'run Setup,
+    plan: &StartPart<'_>,
+    resources: &'run Resources,
     control: &'run ControlPlane,
     sink: Sink,
     drivers: Option<Arc<Drivers>>,
@@ -132,25 +144,25 @@ pub(super) async fn start_testbed<'run>(
 ) -> Result<RunContext<'run>, InvalidReason> {
     // The live page can ask for a fault of any link. The proxies for that cost CPU time, so a live run is not a benchmark. On an existing
     // cluster its buttons need no proxy, and one would slow the load down.
-    let is_live = setup.options.page.is_some() && !setup.options.scenario.cluster.exists();
+    let is_live = resources.page.is_some() && !plan.cluster.exists();
     let mut options = StartOptions {
-        log_directory: Some(RunDir::new(&setup.directory).members()),
-        awaited_log_texts: setup.plan.awaited_log_texts(),
-        shape_peers: is_live || setup.plan.shapes_peers(),
-        shape_clients: is_live || setup.plan.shapes_clients(),
-        shape_disks: setup.plan.shapes_disks(),
-        run_directory: Some(setup.directory.clone()),
-        ..StartOptions::new(setup.supervisor.clone())
+        log_directory: Some(RunDir::new(plan.directory).members()),
+        awaited_log_texts: plan.faults.awaited_log_texts(),
+        shape_peers: is_live || plan.faults.shapes_peers(),
+        shape_clients: is_live || plan.faults.shapes_clients(),
+        shape_disks: plan.faults.shapes_disks(),
+        run_directory: Some(plan.directory.to_owned()),
+        ..StartOptions::new(plan.supervisor.to_owned())
     };
-    if let LoadOrigin::Program(exec) = &setup.load {
-        options.listed_urls.clone_from(&exec.urls);
+    if let Some(urls) = plan.proxy_urls {
+        options.listed_urls = urls.to_vec();
     }
-    if let Some(in_pod) = setup.site.pod() {
+    if let Some(in_pod) = resources.site.pod() {
         options.listen = in_pod.address;
     }
-    let started = control.host(setup.prepared.start(options, sink.clone())).await;
+    let started = control.host(resources.prepared.start(options, sink.clone())).await;
     let testbed = Arc::new(started.map_err(failed(RunStep::Start))?);
-    let context = observe(Arc::clone(&testbed), setup, control, sink, drivers, stop).await;
+    let context = observe(Arc::clone(&testbed), plan, resources, control, sink, drivers, stop).await;
     // Dropping a running testbed would block this thread until its members are gone, and with it the other runs of a series.
     if context.is_err() {
         testbed.stop().await;
@@ -161,21 +173,21 @@ pub(super) async fn start_testbed<'run>(
 /// Waits until the testbed is healthy, adds its members to `run.json`, and starts the tasks that observe it.
 async fn observe<'run>(
     testbed: Arc<Testbed>,
-    setup: &'run Setup,
+    plan: &StartPart<'_>,
+    resources: &'run Resources,
     control: &'run ControlPlane,
     sink: Sink,
     drivers: Option<Arc<Drivers>>,
     stop: CancellationToken,
 ) -> Result<RunContext<'run>, InvalidReason> {
-    let scenario = &setup.options.scenario;
     let healthy = async {
-        if scenario.cluster.grows {
-            let grown = grow(&testbed, prober(setup, Vec::new(), &sink), HEALTH_TIMEOUT).await;
+        if plan.cluster.grows {
+            let grown = grow(&testbed, prober(plan.cluster, plan.keys, Vec::new(), &sink), HEALTH_TIMEOUT).await;
             grown.map_err(|failure| failed(RunStep::Grow)(failure.in_words()))?;
         }
         // This fails immediately if a member exits, for example because of an unknown flag, instead of waiting for the timeout.
         testbed.await_healthy(HEALTH_TIMEOUT).await.map_err(|error| not_usable(&error))?;
-        if let Some(leader @ units::Target::Member(index)) = scenario.cluster.leader {
+        if let Some(leader @ units::Target::Member(index)) = plan.cluster.leader {
             let moved = make_leader(&testbed, MemberIndex(index), HEALTH_TIMEOUT).await;
             moved.map_err(|failure| failed(RunStep::Start)(format!("{leader} did not become the leader: {}", failure.in_words())))?;
         }
@@ -198,32 +210,31 @@ async fn observe<'run>(
         // Every healthy member has reported its id.
         let member_id = member_id.ok_or_else(|| failed(RunStep::Describe)(format!("{} did not report its id", member.name())))?;
         testbed.links().learn(member_id, member);
-        let log = testbed.log(member).map(|log| log.strip_prefix(&setup.directory).unwrap_or(log).display().to_string());
+        let log = testbed.log(member).map(|log| log.strip_prefix(plan.directory).unwrap_or(log).display().to_string());
         let access = testbed.access(member, Route::Load).map_err(failed(RunStep::Describe))?;
         members.push(MemberInfo { name: member.name(), member_id, endpoint: access.endpoint.to_string(), log });
     }
-    setup.write_info(&RunInfo { members, ..setup.info.clone() }).map_err(failed(RunStep::Describe))?;
+    write_info(plan.directory, &RunInfo { members, ..plan.info.clone() }).map_err(failed(RunStep::Describe))?;
     let mut collected = if testbed.capabilities().collects_from_first_revision {
         CollectedRange::from(FIRST_REVISION)
     } else {
-        let under_prefix = CollectedRange::under_prefix(setup.keys.prefix(), &direct, HEALTH_TIMEOUT).await;
+        let under_prefix = CollectedRange::under_prefix(plan.keys.prefix(), &direct, HEALTH_TIMEOUT).await;
         under_prefix.map_err(failed(RunStep::Connect))?
     };
-    collected.previous = !setup.info.etcd.supports(Feature::KeyVersions);
+    collected.previous = !plan.info.etcd.supports(Feature::KeyVersions);
     let collectors = Collectors::start(&direct, &sink, collected);
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
-    let host = AbortOnDropHandle::new(spawn(host::watch(sink.clone(), setup.threads.clone())));
+    let host = AbortOnDropHandle::new(spawn(host::watch(sink.clone(), resources.threads.clone())));
     let database_sizes = AbortOnDropHandle::new(spawn(follow_database_sizes(view, Arc::downgrade(&testbed))));
     let mut watches = None;
-    if let (LoadOrigin::Workers, Some(settings)) = (&setup.load, scenario.load.watches()) {
+    if let Some(settings) = &plan.watches {
         // Watches take the load's route to a member, and are subject to the same faults.
         let clients = testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))?;
         let progress = collectors.collector_progress();
-        watches = Some(Watches::start_on(&setup.info.etcd, &clients, &settings, scenario.load.timeout.0, progress, &sink));
+        watches = Some(Watches::start_on(&plan.info.etcd, &clients, settings, plan.request_timeout, progress, &sink));
     }
     Ok(RunContext {
-        scenario,
-        setup,
+        resources,
         control,
         sink,
         stop,
@@ -252,8 +263,8 @@ async fn follow_database_sizes(mut view: watch::Receiver<View>, testbed: Weak<Te
     }
 }
 
-pub(super) fn prober(setup: &Setup, clients: Vec<Client>, sink: &Sink) -> Prober {
-    Prober { clients, limits: setup.options.scenario.cluster.limits(), keys: setup.keys.clone(), sink: sink.clone() }
+pub(super) fn prober(cluster: &Cluster, keys: &Keyspace, clients: Vec<Client>, sink: &Sink) -> Prober {
+    Prober { clients, limits: cluster.limits(), keys: keys.clone(), sink: sink.clone() }
 }
 
 /// Converts the error of a testbed that did not become healthy into the reason why the run is invalid.
@@ -303,29 +314,25 @@ impl RunContext<'_> {
     pub(super) async fn hurried(&self) {
         self.stop.cancelled().await;
         if !self.is_hurried() {
-            self.setup.interrupted.cancelled().await;
+            self.resources.interrupted.cancelled().await;
         }
     }
 
     pub(super) fn is_hurried(&self) -> bool {
-        self.setup.interrupted.is_cancelled() || (self.stop.is_cancelled() && !self.setup.shortened.token.is_cancelled())
+        self.resources.interrupted.is_cancelled() || (self.stop.is_cancelled() && !self.resources.shortened.token.is_cancelled())
     }
 
     /// Records the keys of the snapshot that the members began with, if there is one. Ctrl-C cuts a long read short.
-    pub(super) async fn read_snapshot(&self, stage: SnapshotStage) -> Result<(), SnapshotNotRead> {
-        let Some(snapshot) = self.setup.prepared.snapshot() else { return Ok(()) };
+    pub(super) async fn read_snapshot(&self, stage: SnapshotStage, keys: &Keyspace) -> Result<(), SnapshotNotRead> {
+        let Some(snapshot) = self.resources.prepared.snapshot() else { return Ok(()) };
         let given_up = async {
             self.hurried().await;
             tokio::time::sleep(STOPPED_READING_TIMEOUT).await;
         };
         tokio::select! {
-            read = read_snapshot(stage, self.setup.keys.prefix(), &snapshot.boundaries, &self.direct, &self.sink) => Ok(read?),
+            read = read_snapshot(stage, keys.prefix(), &snapshot.boundaries, &self.direct, &self.sink) => Ok(read?),
             () = given_up => Err(SnapshotNotRead::Stopped),
         }
-    }
-
-    pub(super) fn workload_plan(&self) -> WorkloadPlan<'_> {
-        self.scenario.workload_plan(self.setup.options.seed, &self.setup.keys)
     }
 
     pub(super) fn seed_target(&self) -> Target {
@@ -334,10 +341,10 @@ impl RunContext<'_> {
 
     /// Tells the faults that wait for the sale, and the live page, what is on sale.
     pub(super) fn open_sale(&self, catalogue: &Catalogue) {
-        if let Some(gate) = &self.setup.gate {
+        if let Some(gate) = &self.resources.gate {
             gate.open(catalogue.stock());
         }
-        if let Some(page) = &self.setup.options.page {
+        if let Some(page) = &self.resources.page {
             page.sells(catalogue);
         }
     }
@@ -348,38 +355,15 @@ impl RunContext<'_> {
     }
 
     /// Creates a client for maintenance requests, which bypass the link proxies.
-    pub(super) fn maintainer(&self) -> Maintainer {
+    pub(super) fn maintainer(&self, cluster: &Cluster) -> Maintainer {
         let collected = self.collectors.collector_progress();
-        let quota_bytes = self.scenario.cluster.quota_bytes();
+        let quota_bytes = cluster.quota_bytes();
         Maintainer { clients: self.direct.clone(), collected, quota_bytes, is_measured: true, sink: self.sink.clone() }
     }
 
     /// Clients that take the load's route to each member, over one connection.
     pub(super) async fn connect(&self) -> Result<Vec<Client>, InvalidReason> {
         self.testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))
-    }
-
-    /// Builds the assignment that tells the drivers which load to run, and how to reach the members.
-    pub(super) fn assignment(&self) -> Result<Assignment, InvalidReason> {
-        let members = self.testbed.members().map(|member| self.testbed.access(member, Route::Load));
-        let assignment = Assignment {
-            scenario: self.setup.recorded.clone(),
-            listed_events: self.scenario.listed_events(),
-            seed: self.setup.options.seed,
-            run_tag: self.setup.info.run_tag.clone(),
-            prefix: self.setup.info.prefix.clone(),
-            date: purchase_date(),
-            owns_key_space: self.testbed.capabilities().owns_key_space,
-            is_guest: self.setup.guard.is_some(),
-            operation_bytes: self.setup.guard.as_ref().map_or(0.0, |guard| guard.operation_bytes()),
-            etcd: self.setup.info.etcd.clone(),
-            members: members.collect::<Result<_, _>>().map_err(failed(RunStep::Connect))?,
-            password_file: None,
-        };
-        Ok(match self.setup.site.pod().and_then(|in_pod| in_pod.password_file.clone()) {
-            Some(file) => assignment.with_password_in(file),
-            None => assignment,
-        })
     }
 
     /// Closes the watches of the load, as [`Watches::close`] does. This is also the last step for the drivers.
@@ -396,7 +380,7 @@ impl RunContext<'_> {
     pub(super) fn versions(&self) -> Vec<String> {
         let view = self.sampler.view().borrow().clone();
         let reported = |member| Some(view.member(member)?.status.as_ref()?.version()?.to_owned());
-        let started = self.testbed.members().zip(self.setup.prepared.versions());
+        let started = self.testbed.members().zip(self.resources.prepared.versions());
         started.map(|(member, version)| reported(member).unwrap_or_else(|| version.to_string())).collect()
     }
 

@@ -6,7 +6,7 @@ use ticketcd_history::io_reason;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::setup::RunError;
+use super::RunError;
 use crate::tasks::spawn;
 
 /// Watches until it is dropped. It holds a sink, so the recorder cannot finish before that.

@@ -20,10 +20,12 @@ use ticketcd_history::snapshot::SnapshotStage;
 use ticketcd_history::{Blob, MemberIndex, Nanos};
 use ticketcd_judge::explain::all_missing;
 use ticketcd_shop::shop::Shop;
+use ticketcd_testbed::testbed::Cluster;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::context::{HEALTH_TIMEOUT, RunContext, failed, prober};
+use super::plan::AuditPart;
 use super::stuck_members::{TERMINATION_GRACE, stop_stuck_members};
 use crate::tasks::boxed;
 
@@ -59,39 +61,39 @@ pub(super) struct OpenShop {
 /// Drains the load and audits every member. If the testbed allows it, all members are then restarted and audited again.
 ///
 /// A member that does not come back is not an error here, because the checks report that it was not audited.
-pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
+pub(super) async fn drain_and_audit(plan: AuditPart<'_>, context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
     context.enter(Phase::Drain).await;
     context.testbed.links().heal_all();
     context.begin_roll_call();
-    if context.scenario.cluster.check_availability {
+    if plan.cluster.check_availability {
         // The probes use the time in which the load's last requests time out.
-        tokio::join!(outlast_outstanding(context), probe(context));
+        tokio::join!(outlast_outstanding(plan.cluster, context), probe(plan, context));
     }
-    outlast_outstanding(context).await;
-    let Some(in_pod) = context.setup.site.pod() else { return settle_and_audit(context, opened).await };
+    outlast_outstanding(plan.cluster, context).await;
+    let Some(in_pod) = context.resources.site.pod() else { return settle_and_audit(plan, context, opened).await };
     // Nobody would receive the audit, and it would delay the removal of the run's keys.
-    if let Some(audited) = in_pod.abandoned().run_until_cancelled(settle_and_audit(context, opened)).await {
+    if let Some(audited) = in_pod.abandoned().run_until_cancelled(settle_and_audit(plan, context, opened)).await {
         return audited;
     }
-    outlast_outstanding(context).await;
+    outlast_outstanding(plan.cluster, context).await;
     Ok(())
 }
 
-async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
-    stop_stuck_members(context).await;
-    warn("before the audit", make_room(context).await);
+async fn settle_and_audit(plan: AuditPart<'_>, context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
+    stop_stuck_members(plan.keys, context).await;
+    warn("before the audit", make_room(plan, context).await);
     if let Some(opened) = opened {
         warn("the stock was not restored to the tickets", restore_stock(context, opened).await);
-        outlast_outstanding(context).await;
+        outlast_outstanding(plan.cluster, context).await;
     }
-    warn("before the audit", settle(context).await);
+    warn("before the audit", settle(plan, context).await);
     // Closes any watches that are still open because the cluster did not settle. All members are about to be stopped.
     context.close_watches(0, Duration::ZERO).await;
     context.enter(Phase::Audit).await;
-    warn("the keys of the snapshot were not read again", context.read_snapshot(SnapshotStage::After).await);
+    warn("the keys of the snapshot were not read again", context.read_snapshot(SnapshotStage::After, plan.keys).await);
     let paging = paging_with_progress(context);
     if !context.testbed.capabilities().owns_key_space {
-        audit_under_prefix(context.setup.keys.prefix(), &context.direct, &paging, &context.sink).await;
+        audit_under_prefix(plan.keys.prefix(), &context.direct, &paging, &context.sink).await;
         return Ok(());
     }
     audit(AuditStage::Healed, &context.direct, &paging, &context.sink).await;
@@ -102,17 +104,17 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
         warn("after restarting all members", caught_up.as_ref());
         audit(AuditStage::Restarted, &context.direct, &paging, &context.sink).await;
         if caught_up.is_ok() {
-            probe_rebuilt_indexes(context).await;
+            probe_rebuilt_indexes(plan, context).await;
         }
     }
     Ok(())
 }
 
 /// Repeats the probe of old revisions once every member has restarted. It follows the audit, because a failed probe writes.
-async fn probe_rebuilt_indexes(context: &RunContext<'_>) {
-    if context.scenario.cluster.check_availability && !context.is_hurried() {
+async fn probe_rebuilt_indexes(plan: AuditPart<'_>, context: &RunContext<'_>) {
+    if plan.cluster.check_availability && !context.is_hurried() {
         let probe = Probe::OldRevisions(context.collectors.collector_progress().compacted());
-        prober(context.setup, context.direct.clone(), &context.sink).probe_each_member(&probe).await;
+        prober(plan.cluster, plan.keys, context.direct.clone(), &context.sink).probe_each_member(&probe).await;
     }
 }
 
@@ -120,7 +122,7 @@ async fn probe_rebuilt_indexes(context: &RunContext<'_>) {
 fn paging_with_progress(context: &RunContext<'_>) -> Paging {
     let paging = Paging::new(context.collectors.largest_bytes());
     let followed = paging.clone();
-    context.setup.audit_progress.follow(move || followed.progress());
+    context.resources.audit_progress.follow(move || followed.progress());
     paging
 }
 
@@ -138,25 +140,25 @@ async fn await_all_healthy(context: &RunContext<'_>) -> Result<(), NotAtRest> {
 }
 
 /// Sends the probes of the check `availability`, unless the cluster is not healthy: other checks report that.
-async fn probe(context: &RunContext<'_>) {
+async fn probe(plan: AuditPart<'_>, context: &RunContext<'_>) {
     let has_exited = || context.testbed.members().any(|member| context.testbed.member(member).is_ok_and(|member| !member.is_running()));
     let is_stopped = || context.is_hurried() || has_exited();
     if is_stopped() || wait_or_give_up(context, await_all_healthy(context)).await.is_err() {
         return;
     }
     // The probe compacts as little as possible, so that the audit still has the history to compare.
-    let maintainer = context.maintainer();
+    let maintainer = context.maintainer(plan.cluster);
     let compact_at = maintainer.await_collected(maintainer.collected.compacted().max(1) + 1).await;
-    prober(context.setup, context.direct.clone(), &context.sink).probe_all(compact_at, &context.versions(), is_stopped).await;
+    prober(plan.cluster, plan.keys, context.direct.clone(), &context.sink).probe_all(compact_at, &context.versions(), is_stopped).await;
 }
 
 /// In a run that rehearses the recovery from NOSPACE, recovers from an alarm that came too late for the step, because the drain has to
 /// write. Returns whether there was such an alarm.
-async fn make_room(context: &RunContext<'_>) -> Result<bool, NotAtRest> {
-    if !context.setup.plan.recovers_nospace() {
+async fn make_room(plan: AuditPart<'_>, context: &RunContext<'_>) -> Result<bool, NotAtRest> {
+    if !plan.recovers_nospace {
         return Ok(false);
     }
-    let maintainer = Maintainer { is_measured: false, ..context.maintainer() };
+    let maintainer = Maintainer { is_measured: false, ..context.maintainer(plan.cluster) };
     let recovered = async {
         let is_full = maintainer.has_nospace_alarm().await;
         if is_full {
@@ -191,15 +193,14 @@ async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<()
 ///
 /// # Errors
 /// Why the cluster is not at rest.
-async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
+async fn settle(plan: AuditPart<'_>, context: &RunContext<'_>) -> Result<(), NotAtRest> {
     wait_or_give_up(context, await_all_healthy(context)).await?;
 
     // The barrier writes through each member and waits until all members have applied those writes, and so every earlier write too.
-    let setup = context.setup;
-    let write_barrier = || barrier(&context.direct, &context.sink, &setup.keys, &setup.info.run_tag, HEALTH_TIMEOUT);
+    let write_barrier = || barrier(&context.direct, &context.sink, plan.keys, plan.run_tag, HEALTH_TIMEOUT);
     let mut barrier_result = wait_or_give_up(context, write_barrier()).await;
     // The barrier itself may be the write that reaches the quota.
-    if barrier_result.is_err() && make_room(context).await? {
+    if barrier_result.is_err() && make_room(plan, context).await? {
         barrier_result = wait_or_give_up(context, write_barrier()).await;
     }
     let barrier_revision = barrier_result?;
@@ -269,8 +270,8 @@ async fn after_interrupt(context: &RunContext<'_>) {
 ///
 /// A transaction that writes only while a key is unchanged needs no wait if that key has changed since. Revisions never repeat, so its
 /// compare fails from then on. If it was applied at all, that happened before the change, and the barrier that follows comes after both.
-pub(super) async fn outlast_outstanding(context: &RunContext<'_>) {
-    let executed_until = ETCD_REQUEST_TIMEOUT + 2 * context.scenario.cluster.effective_election_timeout().0;
+pub(super) async fn outlast_outstanding(cluster: &Cluster, context: &RunContext<'_>) {
+    let executed_until = ETCD_REQUEST_TIMEOUT + 2 * cluster.effective_election_timeout().0;
     let deadline_of = |given_up: Nanos| Instant::from(context.sink.instant(given_up) + executed_until);
     let GivenUp { unconditional, while_unchanged } = context.sink.outstanding().given_up();
     if unconditional > 0 {

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use ticketcd_testbed::fault::{Plan, check_named_releases};
 
-use super::planned::PlannedRun;
-use super::{Preflight, RunError, RunOptions, inspect, kubernetes, launcher, note_left_out, prepare};
+use super::plan::{Draft, inspect};
+use super::{Preflight, RunError, RunOptions, kubernetes, launcher, note_left_out};
 use crate::scenario::{RunKind, Scenario};
 
 /// What a run would do.
@@ -33,28 +33,29 @@ pub enum DryRunDetails {
 /// # Errors
 /// When the run would be refused.
 pub async fn dry_run(options: RunOptions) -> Result<DryRun, RunError> {
-    let mut run = PlannedRun::new(options);
-    let needs_program = run.fault_for_program().is_some() || run.options.scenario.shop.is_some();
-    if run.options.kind == RunKind::Workload && needs_program && run.options.scenario.load.drivers.is_none() {
-        // A web shop and faults that target a program only make sense under `exec`, so that is what such a scenario is validated for.
-        run.options.kind = RunKind::Program { command: Vec::new(), setup: None };
-    }
-    run.check_program()?;
-    let details = if !launcher::is_local(&run.options.scenario) {
-        Some(DryRunDetails::Manifests(kubernetes::manifests(&mut run)?))
-    } else if let Some(capabilities) = run.options.scenario.cluster.known_capabilities() {
-        note_left_out(&run.skip_unavailable(&capabilities));
-        run.check_capabilities(&capabilities)?;
-        check_files_exist(&run.options.scenario)?;
-        check_named_releases(&run.plan, &run.options.scenario.cluster).map_err(|error| RunError::Releases(error.into()))?;
+    let mut draft = Draft::for_dry_run(options);
+    draft.check_program()?;
+    let details = if !launcher::is_local(draft.scenario()) {
+        Some(DryRunDetails::Manifests(kubernetes::manifests(&mut draft)?))
+    } else if let Some(capabilities) = draft.scenario().cluster.known_capabilities() {
+        note_left_out(&draft.skip_unavailable(&capabilities));
+        draft.check_capabilities(&capabilities)?;
+        check_files_exist(draft.scenario())?;
+        check_named_releases(draft.faults(), &draft.scenario().cluster).map_err(|error| RunError::Releases(error.into()))?;
         None
     } else {
-        let prepared = prepare(&mut run, None).await?;
-        note_left_out(&run.skip_unavailable(&prepared.capabilities()));
-        inspect(&mut run, &prepared).await?.map(DryRunDetails::Preflight)
+        let prepared = draft.prepare(None).await?;
+        note_left_out(&draft.skip_unavailable(&prepared.capabilities()));
+        inspect(&mut draft, &prepared).await?.map(DryRunDetails::Preflight)
     };
-    let RunOptions { scenario, kind, seed, .. } = run.options;
-    Ok(DryRun { scenario: scenario.scaled(), kind, plan: run.plan, seed, details })
+    let options = draft.options();
+    Ok(DryRun {
+        scenario: draft.scenario().scaled(),
+        kind: options.kind.clone(),
+        plan: draft.faults().clone(),
+        seed: options.seed,
+        details,
+    })
 }
 
 /// A version of etcd could only be checked by downloading it, but a path can be checked now.

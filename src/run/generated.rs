@@ -10,21 +10,22 @@ use ticketcd_testbed::testbed::{Capabilities, Capability, MissingCapability, Rou
 use tokio_util::sync::CancellationToken;
 
 use super::context::{RunContext, failed};
+use super::plan::GeneratedPart;
 
 /// What to generate, if the run asks for it. A member that is down already would be blamed on the first request.
-pub(super) fn plan(context: &RunContext<'_>) -> Option<Plan> {
-    let cluster = &context.scenario.cluster;
+pub(super) fn plan(part: GeneratedPart<'_>, context: &RunContext<'_>) -> Option<Plan> {
+    let cluster = part.cluster;
     let requests = cluster.generated_requests?;
     if context.is_hurried() || exited(&context.testbed).is_some() {
         return None;
     }
     Some(Plan {
         requests,
-        seed: context.setup.options.seed,
+        seed: part.seed,
         limits: cluster.limits(),
         compacts_itself: cluster.compacts_by_itself(),
         versions: context.versions(),
-        canary: context.scenario.canary.as_ref().map(|canary| canary.bug.clone()),
+        canary: part.canary.map(str::to_owned),
     })
 }
 

@@ -1,13 +1,13 @@
 //! Where a run is conducted: in this process, or in a pod. The table of backends says which one a backend needs.
 //!
-//! Either way the coordinator [prepares](prepare) its testbed through that table and [records](record) an ordinary run.
+//! Either way the coordinator [prepares](Draft::prepare) its testbed through that table and [records](record) an ordinary run.
 
 use ticketcd_testbed::testbed::{CoordinatorSite, Prepared};
 use tokio_util::sync::CancellationToken;
 
-use super::planned::PlannedRun;
+use super::plan::Draft;
 use super::site::Site;
-use super::{Recorded, RunError, inputs, kubernetes, prepare, record};
+use super::{Recorded, RunError, inputs, kubernetes, record};
 use crate::scenario::Scenario;
 use crate::tasks::blocking;
 
@@ -18,22 +18,22 @@ pub(super) fn is_local(scenario: &Scenario) -> bool {
 
 /// Starts the coordinator of a run, and leaves the record in a directory of this machine. Without `interrupted` it watches for Ctrl-C
 /// by itself.
-pub(super) async fn launch(mut run: PlannedRun, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
-    inputs::masking::learn_secrets(&mut run.options.scenario).map_err(|error| RunError::Refused(error.to_string()))?;
-    match run.options.scenario.cluster.backend.coordinator_site() {
+pub(super) async fn launch(mut draft: Draft, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
+    draft.learn_secrets()?;
+    match draft.scenario().cluster.backend.coordinator_site() {
         CoordinatorSite::ThisMachine => {
-            if let Some(script) = inputs::missing_script(&run.options.scenario) {
+            if let Some(script) = inputs::missing_script(draft.scenario()) {
                 return Err(RunError::Refused(format!(
                     "the script {script} does not exist; a relative path starts at the current directory, so run ticketcd there or correct the \
                      path"
                 )));
             }
-            let prepared = prepare(&mut run, None).await?;
-            record(run, prepared, Site::Here, interrupted).await
+            let prepared = draft.prepare(None).await?;
+            record(draft, prepared, Site::Here, interrupted).await
         }
         CoordinatorSite::Pod => {
-            let dataset = run.options.scenario.dataset.clone();
-            kubernetes::launch(run, interrupted).await.inspect(|recorded| inputs::adopt(&recorded.directory, &dataset))
+            let dataset = draft.scenario().dataset.clone();
+            kubernetes::launch(draft, interrupted).await.inspect(|recorded| inputs::adopt(&recorded.directory, &dataset))
         }
     }
 }

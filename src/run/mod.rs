@@ -1,6 +1,6 @@
 //! A run from beginning to end. This is the only module that uses all the others.
 //!
-//! [`run`] first does the preparations that can fail, before anything is started. Then `conduct` starts the testbed, and `phases` runs
+//! [`run`] first makes the `plan`, which includes everything that can refuse the run. Then `conduct` starts the testbed, and `phases` runs
 //! the load on it. Finally, the run directory is evaluated by the same code that `ticketcd check` uses.
 
 mod abort;
@@ -13,6 +13,7 @@ pub mod directory;
 mod disruptions;
 mod drain_and_audit;
 mod dry_run;
+mod error;
 mod exec;
 mod generated;
 mod guard;
@@ -23,19 +24,21 @@ pub mod interrupt;
 pub mod kubernetes;
 mod launcher;
 mod load_source;
+mod measurement;
 mod no_space;
 mod open_files;
 mod phases;
-mod planned;
+mod plan;
 mod preflight;
 mod quorum;
 mod readers;
 pub mod rehearsal;
+mod resources;
 mod sale;
-mod setup;
 mod site;
 mod speed;
 mod stall;
+mod stamps;
 mod steady_state;
 mod stuck_members;
 pub mod suite;
@@ -43,40 +46,30 @@ mod visit;
 mod workload_load;
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
-use ticketcd_history::MemberIndex;
-use ticketcd_judge::explain;
-use ticketcd_judge::known_bugs::outdated_table_remark;
-use ticketcd_model::Keyspace;
 use ticketcd_report::RunResult;
-use ticketcd_testbed::fault;
-use ticketcd_testbed::testbed::kubernetes::RunPods;
-use ticketcd_testbed::testbed::{Backend, Prepared, Provided};
+use ticketcd_testbed::testbed::Prepared;
 use tokio_util::sync::CancellationToken;
 
 use crate::classroom::Classroom;
 use crate::live::{Page, while_checking};
 use crate::scenario::{self, RunKind, Scenario, Unavailable};
+use crate::tasks::blocking;
 
 pub use dry_run::{DryRun, DryRunDetails, dry_run};
-use guard::Guard;
+pub use error::RunError;
 pub use headroom::Estimate;
-use inputs::Gathered;
 pub use launcher::describe;
-use planned::PlannedRun;
+use plan::Draft;
+pub(crate) use plan::EXTENSION_MAX;
 pub use preflight::Preflight;
-pub(crate) use setup::EXTENSION_MAX;
-pub use setup::RunError;
-use setup::{Setup, new_run_tag};
 use site::Site;
 pub use speed::adapt_to_machine;
+pub(crate) use stamps::{base36, purchase_date};
 
-use crate::tasks::blocking;
-pub(crate) use setup::{base36, purchase_date};
-
+/// The run that a command asks for.
 #[derive(Clone, Debug, Default)]
 pub struct RunOptions {
     /// The scenario, with all overrides applied.
@@ -142,19 +135,10 @@ pub async fn run(options: RunOptions) -> Result<Finished, RunError> {
 /// # Errors
 /// When the run would be refused.
 pub async fn preflight(options: RunOptions) -> Result<Option<Preflight>, RunError> {
-    let mut run = PlannedRun::new(options);
-    let prepared = prepare(&mut run, None).await?;
-    run.skip_unavailable(&prepared.capabilities());
-    inspect(&mut run, &prepared).await
-}
-
-/// Checks that a prepared cluster allows the run, and inspects the cluster if it already exists.
-async fn inspect(run: &mut PlannedRun, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
-    run.check_capabilities(&prepared.capabilities())?;
-    note_left_out(&quorum::admit(run, prepared).await?);
-    let keys = Keyspace::new(prepared.prefix(&new_run_tag()));
-    let Some(guard) = Guard::admit(run, prepared, &keys).await? else { return Ok(None) };
-    Preflight::inspect(run, prepared, &guard).await.map(Some)
+    let mut draft = Draft::new(options);
+    let prepared = draft.prepare(None).await?;
+    draft.skip_unavailable(&prepared.capabilities());
+    plan::inspect(&mut draft, &prepared).await
 }
 
 /// Tells the user which faults were skipped, and why.
@@ -164,51 +148,6 @@ pub fn note_left_out(faults: &[(&'static str, Unavailable)]) {
     }
 }
 
-/// Finds what the scenario's testbed needs, such as the etcd binary, and pins those choices in the scenario. The recorded scenario then
-/// specifies exactly what ran, so that the run can be repeated.
-async fn prepare(run: &mut PlannedRun, pods: Option<RunPods>) -> Result<Prepared, RunError> {
-    let scenario = &mut run.options.scenario;
-    let wanted = scenario.scaled().cluster;
-    let mut later = Vec::new();
-    // Only the local testbed can replace a member's etcd binary during a run.
-    if wanted.backend == Backend::Local {
-        let plan = run.plan.clone();
-        later = blocking(move || fault::replacements(&plan)).await?.map_err(|error| RunError::Releases(error.into()))?;
-    }
-    let prepared = blocking(move || Prepared::with(&wanted, &Provided { later, pods })).await??;
-    let mut pinned = scenario.cluster.clone();
-    prepared.pin(&mut pinned);
-    scenario.set_scaled_cluster(pinned);
-    if let Some(lacking) = scenario.unsupported_by(&prepared.etcd()) {
-        return Err(RunError::Refused(format!(
-            "this store is not etcd, and lacks what the scenario {} needs: {lacking}. Run the scenario kubernetes, or `ticketcd verify`, which \
-             runs what the store supports",
-            scenario.name
-        )));
-    }
-    Ok(prepared)
-}
-
-/// Checks the members' etcd releases, and lists them for the user if they differ.
-///
-/// # Errors
-/// When etcd does not support these releases in one cluster, or does not support a planned upgrade or downgrade.
-async fn check_releases(run: &PlannedRun, prepared: &Prepared) -> Result<(), RunError> {
-    let plan = run.plan.clone();
-    let versions = prepared.versions();
-    if versions.iter().any(|version| Some(version) != versions.first()) {
-        let names: Vec<String> = versions.iter().map(ToString::to_string).collect();
-        let members = (0..).map(MemberIndex).zip(names.iter().map(|name| vec![name.as_str()]));
-        note(Screen::of_stderr().message(&format!("members run etcd {}", explain::releases(members))));
-    }
-    if !prepared.found().is_empty() {
-        // The cluster is already running, and none of its members will be replaced.
-        return Ok(());
-    }
-    let checked = blocking(move || fault::check_releases(&plan, &versions)).await?;
-    checked.map_err(|error| RunError::Releases(error.into()))
-}
-
 /// A run that was started, and therefore has a run directory, whether or not it succeeded.
 struct Recorded {
     directory: PathBuf,
@@ -216,61 +155,26 @@ struct Recorded {
 }
 
 /// Runs a scenario and judges it. `interrupted` ends the run; without that token, the run watches for Ctrl-C itself.
-pub(crate) async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
-    adapt_to_machine(vec![&mut options.scenario]).await?;
+pub(crate) async fn run_until(options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
     let page = options.page.clone();
     let is_quiet = options.is_quiet;
-    let run = PlannedRun::new(options);
-    run.check_program()?;
-    if !is_quiet && let Some(listing) = run.options.scenario.dataset.listing() {
+    let draft = Draft::for_this_machine(options).await?;
+    draft.check_program()?;
+    if !is_quiet && let Some(listing) = draft.scenario().dataset.listing() {
         for remark in &listing.remarks {
             note(Screen::of_stderr().message(&format!("note: {remark}")));
         }
     }
-    let recorded = launcher::launch(run, interrupted).await?;
+    let recorded = launcher::launch(draft, interrupted).await?;
     evaluate(recorded, page, is_quiet).await
 }
 
 /// Conducts a run in this process, unless it is refused.
-async fn record(
-    mut run: PlannedRun,
-    mut prepared: Prepared,
-    site: Site,
-    interrupted: Option<CancellationToken>,
-) -> Result<Recorded, RunError> {
-    let is_alone = match site.pod() {
-        Some(pod) => pod.is_alone,
-        None => !run.options.is_quiet,
-    };
-    note_left_out(&run.skip_unavailable(&prepared.capabilities()));
-    let etcd = prepared.etcd();
-    if is_alone && let Some(bug) = &etcd.known_bad {
-        tracing::warn!("etcd {} {bug}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);
-    }
-    if is_alone && let Some(remark) = etcd.release().and_then(outdated_table_remark) {
-        note(remark);
-    }
-    let run_tag = new_run_tag();
-    let keys = Keyspace::new(prepared.prefix(&run_tag));
-    run.check_capabilities(&prepared.capabilities())?;
-    note_left_out(&quorum::admit(&mut run, &prepared).await?);
-    check_releases(&run, &prepared).await?;
-    let plan = run.plan.clone();
-    let cluster = run.options.scenario.cluster.clone();
-    blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Restore(error.into()))?;
-    let guard = Guard::admit(&run, &prepared, &keys).await?;
-    if let Some(guard) = &guard {
-        let preflight = Preflight::inspect(&run, &prepared, guard).await?;
-        note(preflight.render(Screen::of_stderr()).trim_end());
-    }
-    prepared.try_writes(&keys).await?;
-    let scenario = run.options.scenario.clone();
-    let inputs = blocking(move || Gathered::of(scenario, &etcd)).await?;
+async fn record(draft: Draft, prepared: Prepared, site: Site, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
     let watches_ctrl_c = interrupted.is_none();
-    let interrupted = interrupted.unwrap_or_default();
-    let setup = Setup { guard: guard.map(Arc::new), interrupted, ..Setup::new(run, prepared, inputs, run_tag, keys, site)? };
-    let conducted = conduct::conduct(&setup, is_alone, watches_ctrl_c).await;
-    Ok(Recorded { directory: setup.directory, conducted })
+    let (plan, resources) = plan::resolve(draft, prepared, site, interrupted.unwrap_or_default()).await?;
+    let conducted = conduct::conduct(&plan, &resources, watches_ctrl_c).await;
+    Ok(Recorded { directory: plan.directory().to_owned(), conducted })
 }
 
 /// Checks the history of a run and writes its reports.

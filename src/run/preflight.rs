@@ -13,9 +13,9 @@ use ticketcd_report::numbers::duration;
 use ticketcd_testbed::testbed::Prepared;
 use ticketcd_testbed::testbed::external::{FoundMember, Notice};
 
+use super::RunError;
 use super::guard::{Guard, size};
-use super::planned::PlannedRun;
-use super::setup::RunError;
+use super::plan::Draft;
 
 /// What a run on an existing cluster finds there, and what it is going to do.
 #[derive(Clone, Debug)]
@@ -30,8 +30,9 @@ impl Preflight {
     ///
     /// # Errors
     /// When the run may not use its prefix.
-    pub(super) async fn inspect(run: &PlannedRun, prepared: &Prepared, guard: &Guard) -> Result<Self, RunError> {
-        let (load, keys) = (&run.options.scenario.scaled().load, &guard.keys);
+    pub(super) async fn inspect(draft: &Draft, prepared: &Prepared, guard: &Guard) -> Result<Self, RunError> {
+        let load = &draft.scenario().scaled().load;
+        let keys = &guard.keys;
         let leftovers = prepared.leftovers().await;
         if let Err(error) = prepared.check_keys(keys).await {
             // They may be the keys that are in the way.
@@ -39,9 +40,9 @@ impl Preflight {
             return Err(error.into());
         }
         let rate = load.offered_rate().min(prepared.write_rate(keys, load.buyers).await?);
-        let faults: Vec<String> = run.plan.names().iter().map(|name| name.replace('_', " ")).collect();
+        let faults: Vec<String> = draft.faults().names().iter().map(|name| name.replace('_', " ")).collect();
         // A long run has thousands of them.
-        let faults = if run.plan.late > 0 { faults.into_iter().unique().collect() } else { faults };
+        let faults = if draft.faults().late > 0 { faults.into_iter().unique().collect() } else { faults };
         let mut lines: Vec<(&str, String)> = prepared.notices().iter().map(|notice| ("address", sentence(notice))).collect();
         // The notices explain the other members that are left out.
         let unexplained =

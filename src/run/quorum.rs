@@ -15,8 +15,8 @@ use ticketcd_history::quorum::QuorumRisk;
 use ticketcd_testbed::fault::{Aim, Inject, Plan, PlannedFault};
 use ticketcd_testbed::testbed::Prepared;
 
-use super::planned::PlannedRun;
-use super::setup::RunError;
+use super::RunError;
+use super::plan::{Draft, Removable};
 use crate::scenario::{Scenario, Unavailable};
 
 /// The periodic defragmentation takes all members in turn.
@@ -28,15 +28,15 @@ const HOUSEKEEPING: Blocked = Blocked::OneAtATime(Target::All);
 ///
 /// # Errors
 /// When a fault could cost the quorum, and may not be skipped.
-pub(super) async fn admit(run: &mut PlannedRun, prepared: &Prepared) -> Result<Vec<(&'static str, Unavailable)>, RunError> {
+pub(super) async fn admit(draft: &mut Draft, prepared: &Prepared) -> Result<Vec<(&'static str, Unavailable)>, RunError> {
     let members = prepared.found().len();
     // Without knowing any voter, this finds whatever blocks a member.
-    if members == 0 || (Cluster { voters: Err(QuorumRisk::VotersUnknown), members }).first_refusal(run).is_none() {
+    if members == 0 || (Cluster { voters: Err(QuorumRisk::VotersUnknown), members }).first_refusal(draft).is_none() {
         return Ok(Vec::new());
     }
     let Some(guard) = prepared.quorum_guard().await? else { return Ok(Vec::new()) };
     let cluster = Cluster { voters: guard.voters().await, members };
-    cluster.skip_or_refuse(run).map_err(|refusal| RunError::Refused(refusal.to_string()))
+    cluster.skip_or_refuse(draft).map_err(|refusal| RunError::Refused(refusal.to_string()))
 }
 
 /// An existing cluster before the run.
@@ -46,19 +46,9 @@ struct Cluster {
     members: usize,
 }
 
-/// A part of a scenario that blocks members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Part {
-    /// The fault at this position in the timetable.
-    Scheduled(usize),
-    /// The fault at this position in the random pool.
-    Random(usize),
-    Housekeeping,
-}
-
 #[derive(Debug)]
 struct Refusal {
-    part: Part,
+    part: Removable,
     name: &'static str,
     step: Blocked,
     /// The names of the faults that are active when it is due, if it is refused only because of them.
@@ -67,42 +57,35 @@ struct Refusal {
 }
 
 impl Cluster {
-    fn skip_or_refuse(&self, run: &mut PlannedRun) -> Result<Vec<(&'static str, Unavailable)>, Box<Refusal>> {
+    fn skip_or_refuse(&self, draft: &mut Draft) -> Result<Vec<(&'static str, Unavailable)>, Box<Refusal>> {
         let mut skipped = Vec::new();
-        while let Some(refusal) = self.first_refusal(run) {
-            let scenario = &mut run.options.scenario;
-            let is_optional = matches!(refusal.part, Part::Scheduled(position) if scenario.faults[position].optional);
-            if !is_optional && !run.options.skip_unavailable_faults {
+        while let Some(refusal) = self.first_refusal(draft) {
+            let is_optional = matches!(refusal.part, Removable::Scheduled(position) if draft.scenario().faults[position].optional);
+            if !is_optional && !draft.options().skip_unavailable_faults {
                 return Err(Box::new(refusal));
             }
             let why = refusal.reason();
-            match refusal.part {
-                Part::Scheduled(position) => scenario.leave_out_scheduled(position, &why),
-                Part::Random(position) => scenario.leave_out_of_pool(position, &why),
-                Part::Housekeeping => scenario.leave_out_defragmentation(&why),
-            }
-            // A rerun must generate the same plan from the reduced scenario.
-            run.plan = scenario.scaled().fault_plan(run.options.seed);
+            draft.leave_out(refusal.part, &why);
             skipped.push((refusal.name, why));
         }
         Ok(skipped)
     }
 
-    fn first_refusal(&self, run: &PlannedRun) -> Option<Refusal> {
-        let scenario = run.options.scenario.scaled();
+    fn first_refusal(&self, draft: &Draft) -> Option<Refusal> {
+        let scenario = draft.scenario().scaled();
         let step = |part, inject: &Inject| (part, inject.name(), inject.blocked());
         let mut steps =
-            scenario.faults.iter().enumerate().map(|(position, fault)| step(Part::Scheduled(position), &fault.inject)).collect_vec();
+            scenario.faults.iter().enumerate().map(|(position, fault)| step(Removable::Scheduled(position), &fault.inject)).collect_vec();
         // The whole pool counts, so that the outcome does not depend on what the seed happens to choose.
-        steps.extend(pool(&scenario).iter().enumerate().map(|(position, inject)| step(Part::Random(position), inject)));
+        steps.extend(pool(&scenario).iter().enumerate().map(|(position, inject)| step(Removable::Random(position), inject)));
         if !scenario.load.housekeeping.defragment_every.0.is_zero() {
-            steps.push((Part::Housekeeping, "defragmentation", HOUSEKEEPING));
+            steps.push((Removable::Housekeeping, "defragmentation", HOUSEKEEPING));
         }
         let alone = steps.into_iter().find_map(|(part, name, step)| {
             let risk = self.check(step, &[]).err()?;
             Some(Refusal { part, name, step, overlaps: Vec::new(), risk })
         });
-        alone.or_else(|| self.first_overlap(&scenario, &run.plan))
+        alone.or_else(|| self.first_overlap(&scenario, draft.faults()))
     }
 
     /// The first fault that is refused because of those that are active when it is due.
@@ -149,10 +132,12 @@ fn pool(scenario: &Scenario) -> &[Inject] {
 }
 
 /// Where a fault of the plan comes from. Of equal faults, it takes the last.
-fn part_of(scenario: &Scenario, planned: &PlannedFault) -> Option<Part> {
+fn part_of(scenario: &Scenario, planned: &PlannedFault) -> Option<Removable> {
     let due_times: Vec<Duration> = Plan::due_times(&scenario.faults);
     let scheduled = scenario.faults.iter().zip(due_times).rposition(|(fault, due)| due == planned.due && fault.inject == planned.inject);
-    scheduled.map(Part::Scheduled).or_else(|| pool(scenario).iter().position(|inject| *inject == planned.inject).map(Part::Random))
+    scheduled
+        .map(Removable::Scheduled)
+        .or_else(|| pool(scenario).iter().position(|inject| *inject == planned.inject).map(Removable::Random))
 }
 
 impl Refusal {
@@ -168,7 +153,7 @@ impl Refusal {
     fn remedy(&self) -> Option<&'static str> {
         match &self.risk {
             QuorumRisk::VotersUnknown => Some("Pass the client URLs of all members, and a user who may run `etcdctl member list`."),
-            _ if !self.overlaps.is_empty() && matches!(self.part, Part::Random(_)) => {
+            _ if !self.overlaps.is_empty() && matches!(self.part, Removable::Random(_)) => {
                 Some("Keep the faults apart with random_faults.overlap = false and a later random_faults.from.")
             }
             _ if !self.overlaps.is_empty() => Some("Move the faults apart, or set after_previous = true."),
@@ -184,8 +169,10 @@ impl fmt::Display for Refusal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.name;
         match (self.part, self.step) {
-            (Part::Scheduled(_), Blocked::AtOnce(target) | Blocked::OneAtATime(target)) => write!(out, "the fault `{name}` of {target}")?,
-            (Part::Random(_), Blocked::AtOnce(target) | Blocked::OneAtATime(target)) => {
+            (Removable::Scheduled(_), Blocked::AtOnce(target) | Blocked::OneAtATime(target)) => {
+                write!(out, "the fault `{name}` of {target}")?
+            }
+            (Removable::Random(_), Blocked::AtOnce(target) | Blocked::OneAtATime(target)) => {
                 write!(out, "the random fault `{name}` of {target}")?
             }
             _ => out.write_str("load.housekeeping.defragment_every")?,
@@ -222,19 +209,19 @@ mod tests {
         Cluster { voters: Ok((0..up + down).map(voter).collect()), members: up.into() }
     }
 
-    fn planned(text: &str) -> PlannedRun {
+    fn planned(text: &str) -> Draft {
         let scenario = scenario::parse("test", &format!("name = 'test'\nload.duration = '60s'\ncluster.members = 5\n{text}")).unwrap();
-        PlannedRun::new(RunOptions::new(scenario, 1, None))
+        Draft::new(RunOptions::new(scenario, 1, None))
     }
 
     /// Pauses of two seconds, each with its timing and its target.
-    fn pauses(faults: &[(&str, &str)]) -> PlannedRun {
+    fn pauses(faults: &[(&str, &str)]) -> Draft {
         let entry = |(when, target): &(&str, &str)| format!("[[fault]]\n{when}\ninject.pause = {{ target = {target}, for = '2s' }}\n");
         planned(&faults.iter().map(entry).join(""))
     }
 
-    fn refused(cluster: &Cluster, run: &PlannedRun) -> Option<Part> {
-        cluster.first_refusal(run).map(|refusal| refusal.part)
+    fn refused(cluster: &Cluster, draft: &Draft) -> Option<Removable> {
+        cluster.first_refusal(draft).map(|refusal| refusal.part)
     }
 
     #[test]
@@ -242,14 +229,14 @@ mod tests {
         let minority = pauses(&[("at = '1s'", "'minority'")]);
         assert_eq!(refused(&cluster(5, 0), &minority), None);
         assert_eq!(refused(&cluster(4, 1), &minority), None);
-        assert_eq!(refused(&cluster(3, 2), &minority), Some(Part::Scheduled(0)));
+        assert_eq!(refused(&cluster(3, 2), &minority), Some(Removable::Scheduled(0)));
     }
 
     #[test]
     fn faults_that_overlap_add_up() {
         let second = |when, target| refused(&cluster(3, 0), &pauses(&[("at = '1s'", "'m1'"), (when, target)]));
-        assert_eq!(second("at = '2s'", "'follower'"), Some(Part::Scheduled(1)));
-        assert_eq!(second("at = '1s'", "'m2'"), Some(Part::Scheduled(1)));
+        assert_eq!(second("at = '2s'", "'follower'"), Some(Removable::Scheduled(1)));
+        assert_eq!(second("at = '1s'", "'m2'"), Some(Removable::Scheduled(1)));
         assert_eq!(second("at = '2s'", "'m1'"), None);
         assert_eq!(second("at = '2s'", "'majority'"), None);
         assert_eq!(second("at = '3s'", "'follower'"), None);
@@ -263,27 +250,30 @@ mod tests {
             planned(&format!("random_faults = {{ every_min = '1s', every_max = '2s', overlap = {overlap}, pool = {pool} }}"))
         };
         assert_eq!(refused(&cluster(3, 0), &random(false)), None);
-        assert_eq!(refused(&cluster(2, 1), &random(false)), Some(Part::Random(0)));
-        assert_eq!(refused(&cluster(3, 0), &random(true)), Some(Part::Random(0)));
+        assert_eq!(refused(&cluster(2, 1), &random(false)), Some(Removable::Random(0)));
+        assert_eq!(refused(&cluster(3, 0), &random(true)), Some(Removable::Random(0)));
     }
 
     #[test]
     fn without_the_member_list_only_a_fault_that_asks_to_stop_the_cluster_is_allowed() {
         let unknown = Cluster { voters: Err(QuorumRisk::VotersUnknown), members: 3 };
         assert_eq!(refused(&unknown, &pauses(&[("at = '1s'", "'all'")])), None);
-        assert_eq!(refused(&unknown, &pauses(&[("at = '1s'", "'leader'")])), Some(Part::Scheduled(0)));
+        assert_eq!(refused(&unknown, &pauses(&[("at = '1s'", "'leader'")])), Some(Removable::Scheduled(0)));
     }
 
     #[test]
     fn only_what_would_cost_the_quorum_is_skipped() {
-        let mut run = pauses(&[("at = '1s'\noptional = true", "'any'"), ("at = '5s'", "'all'"), ("at = '9s'", "'leader'")]);
-        run.options.scenario.load.housekeeping.defragment_every = "1s".parse().unwrap();
-        cluster(2, 1).skip_or_refuse(&mut run).unwrap_err();
-        assert_eq!(run.plan.faults.len(), 2, "the optional fault needs no flag");
-        run.options.skip_unavailable_faults = true;
-        let skipped = cluster(2, 1).skip_or_refuse(&mut run).unwrap();
+        let faults = [("at = '1s'\noptional = true", "'any'"), ("at = '5s'", "'all'"), ("at = '9s'", "'leader'")];
+        let mut options = pauses(&faults).options().clone();
+        options.scenario.load.housekeeping.defragment_every = "1s".parse().unwrap();
+        let mut draft = Draft::new(options);
+        cluster(2, 1).skip_or_refuse(&mut draft).unwrap_err();
+        assert_eq!(draft.faults().faults.len(), 2, "the optional fault needs no flag");
+
+        let mut draft = Draft::new(RunOptions { skip_unavailable_faults: true, ..draft.options().clone() });
+        let skipped = cluster(2, 1).skip_or_refuse(&mut draft).unwrap();
         assert_eq!(skipped.iter().map(|(name, _)| *name).collect_vec(), ["pause", "defragmentation"]);
-        assert_eq!(run.plan.faults.iter().map(|fault| fault.due.as_secs()).collect_vec(), [5]);
-        assert_eq!(run.options.scenario.skipped.0.len(), 3);
+        assert_eq!(draft.faults().faults.iter().map(|fault| fault.due.as_secs()).collect_vec(), [5]);
+        assert_eq!(draft.scenario().skipped.0.len(), 3);
     }
 }

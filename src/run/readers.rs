@@ -18,45 +18,52 @@ use tokio_util::sync::CancellationToken;
 
 use super::abort::Abort;
 use super::compressor::Compressor;
+use super::exec;
 use super::headroom::Headroom;
 use super::inputs::masking;
 use super::no_space::NoSpaceStop;
+use super::plan::{OnlineChecks, RecordingPart};
+use super::resources::Resources;
 use super::sale::TicketCounter;
-use super::setup::{LoadOrigin, Setup};
 use super::stall::StallStop;
-use super::{RunOptions, exec};
 use crate::live::{LiveSale, Page, Progress};
 
 /// Creates the readers of a run. Some of them cancel `stop` to end the load.
-pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
-    let run = RunDir::new(&setup.directory);
-    let compressor = Compressor::start(FrameFile::create(&run.history())?, setup.threads.compressor.clone())?;
+pub(super) fn readers(
+    plan: RecordingPart<'_>,
+    resources: &Resources,
+    progress: Progress,
+    stop: &CancellationToken,
+) -> io::Result<Vec<Box<dyn Reader>>> {
+    let run = RunDir::new(plan.directory);
+    let compressor = Compressor::start(FrameFile::create(&run.history())?, resources.threads.compressor.clone())?;
     let files = Files { history: HistoryWriter::new(compressor), faults: FaultLines::create(&run.faults())?, run };
-    let mut readers = vec![boxed(files), boxed(progress), boxed(Headroom::new(setup, stop.clone())), boxed(setup.threads.recorder.clone())];
-    if !setup.plan.recovers_nospace() {
+    let mut readers =
+        vec![boxed(files), boxed(progress), boxed(Headroom::new(plan, resources, stop.clone())), boxed(resources.threads.recorder.clone())];
+    if !plan.faults.recovers_nospace() {
         readers.push(boxed(NoSpaceStop::new(stop.clone())));
     }
-    readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
-    readers.extend(setup.steady_state.clone().map(boxed));
+    readers.extend(Abort::new(&plan.scenario.objectives, stop.clone()).map(boxed));
+    readers.extend(resources.steady_state.clone().map(boxed));
     // A web shop's sales are counted from its answers.
-    if let Some(gate) = &setup.gate
-        && setup.info.web_shop().is_none()
+    if let Some(gate) = &resources.gate
+        && plan.info.web_shop().is_none()
     {
-        readers.push(boxed(TicketCounter::new(&setup.info, gate.clone())));
+        readers.push(boxed(TicketCounter::new(plan.info, gate.clone())));
     }
-    readers.extend(StallStop::new(setup, stop.clone()).map(boxed));
-    if let Some(page) = &setup.options.page {
-        let is_shop = setup.info.workload == WorkloadKind::Shop;
-        readers.push(boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop)));
+    readers.extend(StallStop::new(plan, resources, stop.clone()).map(boxed));
+    if let Some(page) = &resources.page {
+        let is_shop = plan.info.workload == WorkloadKind::Shop;
+        readers.push(boxed(page.begin(plan.scenario, plan.faults, is_shop)));
     }
-    if let Some(classroom) = &setup.options.classroom {
-        readers.push(classroom.reader(&setup.info));
+    if let Some(classroom) = &resources.classroom {
+        readers.push(classroom.reader(plan.info));
     }
-    readers.extend(OnlineJudge::new(setup, stop).map(boxed));
-    if matches!(setup.load, LoadOrigin::Program(_)) {
-        readers = vec![boxed(Recordable::new(readers, exec::recorded_values(&setup.options.scenario, &setup.keys)))];
+    readers.extend(OnlineJudge::new(plan, resources, stop).map(boxed));
+    if plan.has_program {
+        readers = vec![boxed(Recordable::new(readers, exec::recorded_values(plan.scenario, plan.keys)))];
     }
-    Ok(masking::around(readers, setup))
+    Ok(masking::around(readers, plan))
 }
 
 fn boxed(reader: impl Reader + 'static) -> Box<dyn Reader> {
@@ -127,27 +134,29 @@ impl PendingJudge {
 
 impl OnlineJudge {
     /// Creates the judge if the run stops at its first violation or has a live page. Checks with a waiver in force are left out.
-    fn new(setup: &Setup, stop: &CancellationToken) -> Option<Self> {
-        let Setup { options: RunOptions { scenario, fail_fast, checks_thoroughly, only_online_checks, page, .. }, info, .. } = setup;
+    fn new(plan: RecordingPart<'_>, resources: &Resources, stop: &CancellationToken) -> Option<Self> {
+        let RecordingPart { scenario, info, .. } = plan;
+        let OnlineChecks { fail_fast, is_thorough, only } = plan.online_checks;
+        let page = &resources.page;
         let stop = if *fail_fast { Some(stop.clone()) } else { None };
         if stop.is_none() && page.is_none() {
             return None;
         }
         let is_waived = |name: &str| scenario.known.iter().any(|known| known.check == name && is_in_force(&known.until, &info.started));
-        let is_wanted = |name: &str| only_online_checks.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
+        let is_wanted = |name: &str| only.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
         let pending = PendingJudge {
-            run: RunDir::new(&setup.directory),
-            make_checks: if *checks_thoroughly { alarming_checks } else { online_checks },
+            run: RunDir::new(plan.directory),
+            make_checks: if *is_thorough { alarming_checks } else { online_checks },
             wanted: check_names().into_iter().filter(|name| is_wanted(name) && !is_waived(name)).collect(),
             events: Vec::new(),
         };
         let shows_waived_bug = scenario.canary.as_ref().is_some_and(|canary| scenario.known.iter().any(|known| known.issue == canary.bug));
-        let is_news = only_online_checks.is_none() && !shows_waived_bug;
+        let is_news = only.is_none() && !shows_waived_bug;
         let sale = match page {
             Some(page) if info.workload == WorkloadKind::Shop => Some(LiveSale::new(page.clone(), info)),
             _ => None,
         };
-        let violated = setup.violated.clone();
+        let violated = resources.violated.clone();
         Some(Self { pending: Some(pending), judge: None, has_found_violation: false, sale, stop, violated, is_news, page: page.clone() })
     }
 }

@@ -15,7 +15,8 @@ use ticketcd_report::numbers::{count, seconds};
 use tokio_util::sync::CancellationToken;
 
 use super::headroom::Shortened;
-use super::setup::{LoadOrigin, Setup};
+use super::plan::RecordingPart;
+use super::resources::Resources;
 
 /// Longer than an election, and than etcd keeps a request before it gives up.
 const PATIENCE_MIN: Duration = Duration::from_secs(10);
@@ -49,24 +50,25 @@ struct Detector {
 
 impl StallStop {
     /// `None` unless ticketcd's own buyers are to sell everything. A program or a class may take its time.
-    pub(super) fn new(setup: &Setup, stop: CancellationToken) -> Option<Self> {
-        let (load, dataset, faults) = (&setup.options.scenario.load, &setup.options.scenario.dataset, &setup.plan.faults);
-        let has_own_buyers = !matches!(setup.load, LoadOrigin::Program(_)) && setup.options.classroom.is_none();
-        let gate = setup.gate.clone().filter(|_| load.ends_sold_out && has_own_buyers)?;
+    pub(super) fn new(plan: RecordingPart<'_>, resources: &Resources, stop: CancellationToken) -> Option<Self> {
+        let load = &plan.scenario.load;
+        let dataset = &plan.scenario.dataset;
+        let faults = &plan.faults.faults;
+        let gate = resources.gate.clone().filter(|_| load.ends_sold_out && plan.has_own_buyers)?;
         // A reservation or a lock may keep the last tickets for as long as its settings say.
         let of_strategy = load.strategy.settings().values().filter_map(|value| value.as_str()?.parse::<Span>().ok()).max();
         let before_next_fault = faults.iter().filter_map(|fault| Some(fault.follows?.after)).max();
-        let patience = PATIENCE_MIN.mul_f64(setup.time_factor).max(load.timeout.0 * PATIENCE_IN_TIMEOUTS)
+        let patience = PATIENCE_MIN.mul_f64(plan.time_factor).max(load.timeout.0 * PATIENCE_IN_TIMEOUTS)
             + of_strategy.unwrap_or_default().0
             + before_next_fault.unwrap_or_default();
         let generated_types = u64::from(dataset.events) * u64::from(dataset.ticket_types);
         let ticket_types = dataset.listing().map_or(generated_types, |listing| listing.ticket_types().count() as u64);
         // Random faults go on for as long as the load may, so only the first ones are worth waiting for.
-        let required = &faults[..faults.len() - setup.plan.late - setup.plan.accompanying];
+        let required = &faults[..faults.len() - plan.faults.late - plan.faults.accompanying];
         let last_due = required.iter().filter(|fault| fault.follows.is_none()).map(|fault| nanos(fault.due)).max().unwrap_or(0);
         let detector =
             Detector { patience: nanos(patience), tries_min: ticket_types * TRIES_PER_TICKET_TYPE, last_due, ..Detector::default() };
-        Some(Self { detector, gate, shortened: setup.shortened.clone(), stop })
+        Some(Self { detector, gate, shortened: resources.shortened.clone(), stop })
     }
 }
 

@@ -8,17 +8,15 @@ use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
 use ticketcd_report::settling::Settling;
 
-use super::RunOptions;
+use crate::scenario::types::Arrivals;
 
 /// Shared by the recorder, which feeds it, and by the task that ends the load.
 #[derive(Clone)]
 pub(super) struct SteadyStateWatch(Arc<Mutex<Settling>>);
 
 impl SteadyStateWatch {
-    /// None unless this run is to wait for a steady state.
-    pub(super) fn of(RunOptions { scenario, awaits_steady_state, .. }: &RunOptions) -> Option<Self> {
-        let waits = *awaits_steady_state && scenario.may_await_steady_state();
-        waits.then(|| Self(Arc::new(Mutex::new(Settling::new(!scenario.load.arrivals.is_closed())))))
+    pub(super) fn new(arrivals: &Arrivals) -> Self {
+        Self(Arc::new(Mutex::new(Settling::new(!arrivals.is_closed()))))
     }
 
     pub(super) fn is_pending(&self) -> bool {

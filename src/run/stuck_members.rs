@@ -7,6 +7,7 @@ use itertools::Itertools as _;
 use ticketcd_client::etcd::Client;
 use ticketcd_history::request::get;
 use ticketcd_history::{Blob, MemberIndex};
+use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
 
 use super::context::RunContext;
@@ -26,15 +27,15 @@ enum Liveness {
 
 /// Stops the members that did not recover from a fault in the time that they had, and still don't respond. Once the run has its violation,
 /// it also stops those that are stuck beside a working quorum, because the verdict does not need them.
-pub(super) async fn stop_stuck_members(context: &RunContext<'_>) {
+pub(super) async fn stop_stuck_members(keys: &Keyspace, context: &RunContext<'_>) {
     if !context.testbed.capabilities().restarts_for_audit {
         return;
     }
     let patience = HUNG_AFTER + context.testbed.loading_time();
-    if context.setup.violated.is_cancelled() {
+    if context.resources.violated.is_cancelled() {
         let patience = context.sink.stretched(patience);
         let why = format!("has made no progress for {} s and the run has already found a violation", patience.as_secs());
-        for member in stuck_beside_quorum(context, patience).await {
+        for member in stuck_beside_quorum(keys, context, patience).await {
             stop(context, member, &why).await;
         }
     }
@@ -47,11 +48,11 @@ pub(super) async fn stop_stuck_members(context: &RunContext<'_>) {
     }
 }
 
-async fn stuck_beside_quorum(context: &RunContext<'_>, patience: Duration) -> Vec<MemberIndex> {
+async fn stuck_beside_quorum(keys: &Keyspace, context: &RunContext<'_>, patience: Duration) -> Vec<MemberIndex> {
     let mut probes = JoinSet::new();
     for member in context.testbed.members().filter(|member| is_running(context, *member)) {
         let client = context.direct[member.index()].clone();
-        let key = context.setup.keys.meta("liveness");
+        let key = keys.meta("liveness");
         probes.spawn(async move { (member, liveness(&client, key, patience).await) });
     }
     let probed = probes.join_all().await;

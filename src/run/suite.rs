@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::instrument::WithSubscriber as _;
 use tracing::{Instrument as _, Span};
 
-use super::setup::RunError;
+use super::RunError;
 use super::{Finished, RunOptions, run_until};
 
 pub trait Suite {

@@ -16,6 +16,7 @@ use ticketcd_load::{BackgroundClients, BoxOffice, LastCall, Load, LoadGenerator,
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::{Shop, Supervision};
 use ticketcd_testbed::fault::Instances;
+use ticketcd_testbed::testbed::Route;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -23,8 +24,10 @@ use super::capacity::{self, Outcomes};
 use super::context::{RunContext, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
+use super::plan::WorkloadPart;
 use super::sale::Buyers;
-use super::setup::{LoadOrigin, purchase_date};
+use super::stamps::purchase_date;
+use crate::drivers::Assignment;
 use crate::tasks::spawn;
 
 /// How long queued orders are still served after the load.
@@ -58,40 +61,46 @@ struct RunningShop {
 
 impl<'run> WorkloadLoad<'run> {
     /// Seeds the workload, calibrates the load and warms it up. `None` if the run is stopped before the keys are written.
-    pub(super) async fn start(context: &RunContext<'run>, clients: &[Client], outcomes: Outcomes) -> Result<Option<Self>, InvalidReason> {
+    pub(super) async fn start(
+        plan: WorkloadPart<'run>,
+        context: &RunContext<'_>,
+        clients: &[Client],
+        outcomes: Outcomes,
+    ) -> Result<Option<Self>, InvalidReason> {
         context.enter(Phase::Seed).await;
-        let Some(workload) = unless_stopped(seed(context, &context.scenario.load).await)? else { return Ok(None) };
-        Self::warm_up(context, workload, clients, outcomes).await
+        let Some(workload) = unless_stopped(seed(plan, context, plan.load).await)? else { return Ok(None) };
+        Self::warm_up(plan, context, workload, clients, outcomes).await
     }
 
     /// Like `start`, but for a workload that has already been seeded.
     pub(super) async fn warm_up(
-        context: &RunContext<'run>,
+        plan: WorkloadPart<'run>,
+        context: &RunContext<'_>,
         workload: Box<dyn ActiveWorkload>,
         clients: &[Client],
         outcomes: Outcomes,
     ) -> Result<Option<Self>, InvalidReason> {
-        let settings = &context.scenario.load;
-        let Some(background) = unless_stopped(open_background(context, clients).await)? else { return Ok(None) };
+        let settings = plan.load;
+        let Some(background) = unless_stopped(open_background(plan, context, clients).await)? else { return Ok(None) };
         let shop = ShopWorkload::downcast(&*workload);
-        let sale = shop.map(|shop| RunningShop::open(context, clients, shop.shop().clone(), shop.catalogue()));
+        let sale = shop.map(|shop| RunningShop::open(plan, context, clients, shop.shop().clone(), shop.catalogue()));
         let last_call = shop.and_then(ShopWorkload::last_call);
-        if let Some((shop, gate)) = shop.zip(context.setup.gate.clone()) {
+        if let Some((shop, gate)) = shop.zip(context.resources.gate.clone()) {
             shop.sell_through(gate);
         }
-        let warm_up_operations_max = context.scenario.warm_up_operations_max(shop.map(|shop| shop.catalogue().stock()));
+        let warm_up_operations_max = plan.warm_up_operations_max(shop.map(|shop| shop.catalogue().stock()));
         let mut round_ended = None;
-        let load = match context.setup.options.classroom.as_ref().zip(shop) {
+        let load = match context.resources.classroom.as_ref().zip(shop) {
             Some((classroom, shop)) => {
-                let (wishes, ended) = classroom.open_sale(context.setup.options.seed);
+                let (wishes, ended) = classroom.open_sale(plan.workload.seed);
                 round_ended = Some(ended);
-                let office = BoxOffice::new(shop, shop_client(context, clients), wishes);
+                let office = BoxOffice::new(shop, shop_client(plan, context, clients), wishes);
                 office.map(|office| Load::with_generator(settings, Arc::new(office), context.sink.clone()))
             }
-            None => assign_load(context, workload, clients).await?,
+            None => assign_load(plan, context, workload, clients).await?,
         };
         let Some(mut load) = load else { return Ok(None) };
-        if let Some(guard) = &context.setup.guard {
+        if let Some(guard) = &context.resources.guard {
             guard.begin_load(load.generator()).await;
         }
         let mut base_rate = 0.0;
@@ -106,18 +115,16 @@ impl<'run> WorkloadLoad<'run> {
             None => _ = load.drive(Phase::WarmUp, settings.warm_up.0, base_rate, &context.stop).await,
         }
         context.enter(Phase::Measurement).await;
-        let may_extend = settings.minimum_operations().is_some() || context.setup.steady_state.is_some();
-        let extension_max = if may_extend { context.setup.extension_max } else { Duration::ZERO };
         Ok(Some(Self {
             settings,
             load,
             background,
-            extension_max,
+            extension_max: plan.extension_max,
             base_rate,
             outcomes,
             measurement_began: context.sink.now(),
             sale,
-            last_call: last_call.map(|last_call| (last_call, shop_client(context, clients))),
+            last_call: last_call.map(|last_call| (last_call, shop_client(plan, context, clients))),
             stop: context.stop.clone(),
             round_ended,
         }))
@@ -194,9 +201,9 @@ impl RunningShop {
         }))
     }
 
-    fn open(context: &RunContext<'_>, clients: &[Client], shop: Shop, catalogue: &Catalogue) -> Self {
+    fn open(plan: WorkloadPart<'_>, context: &RunContext<'_>, clients: &[Client], shop: Shop, catalogue: &Catalogue) -> Self {
         context.open_sale(catalogue);
-        let client = shop_client(context, clients);
+        let client = shop_client(plan, context, clients);
         let over = context.stop.child_token();
         let sweeper = spawn({
             let shop = shop.clone();
@@ -214,31 +221,33 @@ impl RunningShop {
 }
 
 /// A client that reaches the members as the buyers do.
-fn shop_client(context: &RunContext<'_>, clients: &[Client]) -> RecordingClient {
-    let settings = &context.scenario.load;
+fn shop_client(plan: WorkloadPart<'_>, context: &RunContext<'_>, clients: &[Client]) -> RecordingClient {
+    let settings = plan.load;
     RecordingClient::new(clients.to_vec(), MemberIndex(0), settings.timeout.0, context.sink.clone()).through(balancer(settings, clients))
 }
 
 /// Seeds the workload of the background clients and creates them, if the scenario has any.
-async fn open_background(context: &RunContext<'_>, clients: &[Client]) -> Result<Option<BackgroundClients>, SeedError> {
-    let Some(settings) = context.scenario.load.background_load() else { return Ok(None) };
-    let workload = seed(context, &settings).await?;
-    let seed = context.setup.options.seed;
-    BackgroundClients::open(&settings, seed, workload, clients, context.sink.clone(), &context.stop).await.map(Some)
+async fn open_background(
+    plan: WorkloadPart<'_>,
+    context: &RunContext<'_>,
+    clients: &[Client],
+) -> Result<Option<BackgroundClients>, SeedError> {
+    let Some(settings) = plan.load.background_load() else { return Ok(None) };
+    let workload = seed(plan, context, &settings).await?;
+    BackgroundClients::open(&settings, plan.workload.seed, workload, clients, context.sink.clone(), &context.stop).await.map(Some)
 }
 
-async fn seed(context: &RunContext<'_>, settings: &LoadSettings) -> Started {
-    let setup = context.setup;
-    let script_log = RunDir::new(&setup.directory).script_log();
+async fn seed(plan: WorkloadPart<'_>, context: &RunContext<'_>, settings: &LoadSettings) -> Started {
+    let script_log = RunDir::new(plan.directory).script_log();
     let workload_context = WorkloadContext {
-        plan: WorkloadPlan { clients: settings.buyers, ..context.workload_plan() },
-        run_tag: &setup.info.run_tag,
+        plan: WorkloadPlan { clients: settings.buyers, ..plan.workload },
+        run_tag: plan.run_tag,
         date: &purchase_date(),
-        store: &setup.info.etcd,
+        store: plan.etcd,
         owns_key_space: context.testbed.capabilities().owns_key_space,
         progress: context.collectors.collector_progress(),
         watches: settings.watches().and(context.watches.clone()),
-        supervision: Some(Supervision { supervisor: &setup.supervisor, log: &script_log }),
+        supervision: Some(Supervision { supervisor: plan.supervisor, log: &script_log }),
     };
     settings.workload_settings().seed(&workload_context, &context.seed_target()).await
 }
@@ -246,39 +255,62 @@ async fn seed(context: &RunContext<'_>, settings: &LoadSettings) -> Started {
 /// Hands the load to the drivers, each of which starts the workload for itself. Without drivers, the workers of this process get the
 /// load. Returns `None` if the run is stopped in the meantime.
 async fn assign_load(
+    plan: WorkloadPart<'_>,
     context: &RunContext<'_>,
     workload: Box<dyn ActiveWorkload>,
     clients: &[Client],
 ) -> Result<Option<Load>, InvalidReason> {
     let Some(drivers) = &context.drivers else {
-        return assign_load_to_local_workers(context, workload, clients).await;
+        return assign_load_to_local_workers(plan, context, workload, clients).await;
     };
-    let assigned = drivers.assign(context.assignment()?, context.collectors.collector_progress(), &context.sink, &context.stop).await;
+    let assigned = drivers.assign(assignment(plan, context)?, context.collectors.collector_progress(), &context.sink, &context.stop).await;
     let is_assigned = assigned.map_err(failed(RunStep::Connect))?;
     if !is_assigned {
         return Ok(None);
     }
-    Ok(Some(Load::with_generator(&context.scenario.load, Arc::clone(drivers) as _, context.sink.clone())))
+    Ok(Some(Load::with_generator(plan.load, Arc::clone(drivers) as _, context.sink.clone())))
 }
 
 /// Creates and connects the workers that run the whole load in this process. Returns `None` if the run is stopped in the meantime.
 async fn assign_load_to_local_workers(
+    plan: WorkloadPart<'_>,
     context: &RunContext<'_>,
     workload: Box<dyn ActiveWorkload>,
     clients: &[Client],
 ) -> Result<Option<Load>, InvalidReason> {
-    let settings = &context.scenario.load;
+    let settings = plan.load;
     let share = Share::whole(settings);
     let clients = share.clients(settings, clients).await.map_err(failed(RunStep::Connect))?;
-    let workers = Workers::new(settings, share, context.setup.options.seed, workload, &clients, context.sink.clone());
-    let workers = workers.throttled_by(context.setup.guard.as_ref().map(|guard| guard.throttle()));
+    let workers = Workers::new(settings, share, plan.workload.seed, workload, &clients, context.sink.clone());
+    let workers = workers.throttled_by(context.resources.guard.as_ref().map(|guard| guard.throttle()));
 
-    // The buyers of a web shop don't talk to etcd.
-    let talks_to_etcd = !matches!(context.setup.load, LoadOrigin::Program(_));
-    if talks_to_etcd {
+    if plan.talks_to_etcd {
         let Some(()) = unless_stopped(workers.connect(&context.stop).await)? else { return Ok(None) };
     }
     // Let the workload set up what it holds throughout the load.
     let Some(()) = unless_stopped(workers.open(&context.stop).await)? else { return Ok(None) };
     Ok(Some(Load::with_generator(settings, Arc::new(workers), context.sink.clone())))
+}
+
+/// Builds the assignment that tells the drivers which load to run, and how to reach the members.
+fn assignment(plan: WorkloadPart<'_>, context: &RunContext<'_>) -> Result<Assignment, InvalidReason> {
+    let members = context.testbed.members().map(|member| context.testbed.access(member, Route::Load));
+    let assignment = Assignment {
+        scenario: plan.scenario_text.to_owned(),
+        listed_events: plan.listed_events(),
+        seed: plan.workload.seed,
+        run_tag: plan.run_tag.to_owned(),
+        prefix: plan.workload.keys.prefix().to_owned(),
+        date: purchase_date(),
+        owns_key_space: context.testbed.capabilities().owns_key_space,
+        is_guest: context.resources.guard.is_some(),
+        operation_bytes: context.resources.guard.as_ref().map_or(0.0, |guard| guard.operation_bytes()),
+        etcd: plan.etcd.clone(),
+        members: members.collect::<Result<_, _>>().map_err(failed(RunStep::Connect))?,
+        password_file: None,
+    };
+    Ok(match context.resources.site.pod().and_then(|in_pod| in_pod.password_file.clone()) {
+        Some(file) => assignment.with_password_in(file),
+        None => assignment,
+    })
 }

@@ -27,7 +27,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A free port of the loopback interface for each member. They are taken before the members start, which list them as their own.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Ports(Vec<(std::net::TcpListener, SocketAddr)>);
 
 impl Ports {

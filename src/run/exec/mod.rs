@@ -40,11 +40,11 @@ use tokio_util::sync::CancellationToken;
 use self::faults::InstanceFaults;
 use self::instances::{Instances, Launch};
 pub(super) use self::web_shop::WebShopLoad;
-use super::RunOptions;
+use super::RunError;
 use super::context::{HEALTH_TIMEOUT, RunContext, SEED_TIMEOUT, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
-use super::setup::RunError;
+use super::plan::ProgramPart;
 use crate::scenario::Scenario;
 use crate::tasks::boxed;
 
@@ -52,26 +52,28 @@ use crate::tasks::boxed;
 const REVOKING_WORKERS: usize = 16;
 
 /// A program that is about to run.
+#[derive(PartialEq)]
 pub(super) struct Exec {
     command: Vec<OsString>,
     setup: Option<OsString>,
-    /// Those of the proxy.
-    ports: Ports,
+    /// The URLs of the proxy, one for each member.
     pub(super) urls: Vec<String>,
     pub(super) web_shop: Option<Box<web::Setup>>,
 }
 
 impl Exec {
+    /// Returns the program together with the ports that its proxy is going to listen on.
+    ///
     /// # Errors
     /// When the command cannot be executed, or the cluster is none that a program can run on.
     pub(super) fn prepare(
         command: &[OsString],
         setup: Option<OsString>,
-        options: &RunOptions,
+        scenario: &Scenario,
+        seed: u64,
         keys: &Keyspace,
         capabilities: &Capabilities,
-    ) -> Result<Self, RunError> {
-        let scenario = &options.scenario;
+    ) -> Result<(Self, Ports), RunError> {
         secrets::add_from_command(command.iter().chain(&setup).filter_map(|word| word.to_str()));
         let file = command.first().cloned().unwrap_or_default();
         program::find(&file).map_err(|error| {
@@ -86,10 +88,11 @@ impl Exec {
         let ports = ports.map_err(|error| RunError::NotCarriedOut(format!("cannot bind a port for the proxy: {}", io_reason(&error))))?;
         let urls = ports.urls_with(if scenario.cluster.tls { "https" } else { "http" });
         let web_shop = scenario.shop.as_ref().map(|api| {
-            let dataset = Dataset::generate(&scenario.dataset, options.seed, keys).map_err(|error| error.to_string())?;
+            let dataset = Dataset::generate(&scenario.dataset, seed, keys).map_err(|error| error.to_string())?;
             web::Setup::new(api, &dataset, keys, scenario.load.buyers).map(Box::new).map_err(|error| error.to_string())
         });
-        Ok(Self { command: command.to_vec(), setup, ports, urls, web_shop: web_shop.transpose().map_err(RunError::Refused)? })
+        let web_shop = web_shop.transpose().map_err(RunError::Refused)?;
+        Ok((Self { command: command.to_vec(), setup, urls, web_shop }, ports))
     }
 
     /// Describes the run as one of this program.
@@ -127,22 +130,22 @@ struct Running {
 
 impl Running {
     /// Writes the dataset and starts the program. `None` if the run is stopped first.
-    async fn start(context: &RunContext<'_>, exec: &Exec) -> Result<Option<Self>, InvalidReason> {
-        let is_shop = context.setup.info.workload == WorkloadKind::Shop;
+    async fn start(plan: ProgramPart<'_>, context: &RunContext<'_>) -> Result<Option<Self>, InvalidReason> {
+        let ProgramPart { exec, is_shop, .. } = plan;
         if is_shop {
             context.enter(Phase::Seed).await;
         }
-        if context.scenario.program_sells()
-            && let Some(catalogue) = unless_stopped(write_dataset(&context.workload_plan(), &context.seed_target()).await)?
+        if plan.needs_dataset
+            && let Some(catalogue) = unless_stopped(write_dataset(&plan.shop.workload, &context.seed_target()).await)?
         {
             context.open_sale(&catalogue);
         }
         if context.stop.is_cancelled() {
             return Ok(None);
         }
-        let instances = Instances::new(launch(context, exec)?).map_err(failed(RunStep::StartProgram))?;
-        let gates = Gates::new(context.scenario.program.instances.unwrap_or(1));
-        let proxy = start_proxy(context, exec, &instances, &gates).await?;
+        let instances = Instances::new(launch(plan, context)?).map_err(failed(RunStep::StartProgram))?;
+        let gates = Gates::new(plan.settings.instances.unwrap_or(1));
+        let proxy = start_proxy(plan, context, &instances, &gates).await?;
         if let Some(command) = &exec.setup {
             let set_up = proxy.before_load(instances.set_up(command, &context.stop)).await;
             if set_up.is_err() || context.stop.is_cancelled() {
@@ -156,7 +159,11 @@ impl Running {
             context.enter(Phase::WarmUp).await;
         }
         let tasks = instances.start().await.map_err(failed(RunStep::StartProgram))?;
-        Ok(Some(Self { faults: Arc::new(InstanceFaults { instances, gates, maintainer: context.maintainer(), is_shop }), tasks, proxy }))
+        Ok(Some(Self {
+            faults: Arc::new(InstanceFaults { instances, gates, maintainer: context.maintainer(plan.cluster), is_shop }),
+            tasks,
+            proxy,
+        }))
     }
 
     /// Returns whether the proxy has refused connections of another user.
@@ -174,15 +181,16 @@ pub(super) struct ProgramLoad<'context> {
     context: &'context RunContext<'context>,
     /// Until the program has ended.
     running: Option<Running>,
+    recovery_time: Duration,
     measurement_began: Nanos,
 }
 
 impl<'context> ProgramLoad<'context> {
     /// Writes the dataset, starts the program and waits until its load begins: what it does before that is the warm-up. `None` if the
     /// run is stopped first.
-    pub(super) async fn start(context: &'context RunContext<'context>, exec: &Exec) -> Result<Option<Self>, InvalidReason> {
-        let settings = &context.scenario.program;
-        let Some(mut running) = Running::start(context, exec).await? else { return Ok(None) };
+    pub(super) async fn start(plan: ProgramPart<'_>, context: &'context RunContext<'context>) -> Result<Option<Self>, InvalidReason> {
+        let settings = plan.settings;
+        let Some(mut running) = Running::start(plan, context).await? else { return Ok(None) };
         tokio::select! {
             () = all_ended(&mut running.tasks) => {}
             () = running.proxy.await_beginning() => {}
@@ -190,7 +198,7 @@ impl<'context> ProgramLoad<'context> {
             () = context.stop.cancelled() => {}
         }
         if let Some(measurement_began) = running.proxy.began() {
-            return Ok(Some(Self { context, running: Some(running), measurement_began }));
+            return Ok(Some(Self { context, running: Some(running), recovery_time: settings.recovery_time.0, measurement_began }));
         }
         let is_of_other_user = running.stop(ProgramStop::RunStopped).await;
         if !context.stop.is_cancelled() {
@@ -217,7 +225,7 @@ impl LoadSource for ProgramLoad<'_> {
     }
 
     fn calm_after_faults(&self) -> Duration {
-        self.context.scenario.program.recovery_time.0
+        self.recovery_time
     }
 
     async fn generate(&mut self, over: &CancellationToken) {
@@ -239,11 +247,12 @@ impl LoadSource for ProgramLoad<'_> {
 
 /// The proxy reaches the members as any load does: faults of client links are between it and them.
 async fn start_proxy(
+    plan: ProgramPart<'_>,
     context: &RunContext<'_>,
-    exec: &Exec,
     instances: &Arc<Instances>,
     gates: &Arc<Gates>,
 ) -> Result<Proxy, InvalidReason> {
+    let exec = plan.exec;
     let testbed = &context.testbed;
     let mut listed = Vec::new();
     if let Some(client) = context.direct.first() {
@@ -256,7 +265,7 @@ async fn start_proxy(
     let instances = Arc::clone(instances);
     let options = Options {
         members: members.try_collect().map_err(failed(RunStep::Connect))?,
-        begins_with_key: context.scenario.program.begins_with_key.as_str().into(),
+        begins_with_key: plan.settings.begins_with_key.as_str().into(),
         is_load: exec.web_shop.is_none(),
         collected: Some(context.collectors.collector_progress()),
         process_of: own_process,
@@ -264,7 +273,7 @@ async fn start_proxy(
         gates: Arc::clone(gates),
         tls: tls(&security(context)?).transpose().map_err(failed(RunStep::StartProgram))?,
     };
-    Proxy::start(&exec.ports, options, context.sink.clone()).map_err(failed(RunStep::StartProgram))
+    Proxy::start(&context.resources.proxy_ports, options, context.sink.clone()).map_err(failed(RunStep::StartProgram))
 }
 
 fn security(context: &RunContext<'_>) -> Result<Security, InvalidReason> {
@@ -280,7 +289,8 @@ fn tls(security: &Security) -> Option<std::io::Result<Tls>> {
 }
 
 /// The program gets the variables of etcdctl. Those that this cluster does not need are removed: they are about another one.
-fn launch(context: &RunContext<'_>, exec: &Exec) -> Result<Launch, InvalidReason> {
+fn launch(plan: ProgramPart<'_>, context: &RunContext<'_>) -> Result<Launch, InvalidReason> {
+    let exec = plan.exec;
     let Security { user, ca_certificate, certificate, key, .. } = security(context)?;
     let (user, password) = user.unzip();
     if let Some(password) = &password {
@@ -295,12 +305,12 @@ fn launch(context: &RunContext<'_>, exec: &Exec) -> Result<Launch, InvalidReason
     let files = [("ETCDCTL_CACERT", ca_certificate), ("ETCDCTL_CERT", certificate), ("ETCDCTL_KEY", key)];
     environment.extend(files.map(|(name, path)| (name, path.map(|path| path.display().to_string()))));
     Ok(Launch {
-        supervisor: context.setup.supervisor.clone(),
+        supervisor: plan.supervisor.to_owned(),
         command: exec.command.clone(),
         endpoints: exec.urls.clone(),
         environment,
-        settings: context.scenario.program.clone(),
-        logs: context.setup.directory.join("instances"),
+        settings: plan.settings.clone(),
+        logs: plan.directory.join("instances"),
         sink: context.sink.clone(),
     })
 }

@@ -17,14 +17,16 @@ use ticketcd_testbed::fault::Instances;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{Exec, Running, all_ended, revoke_leases};
+use super::{Running, all_ended, revoke_leases};
 use crate::run::capacity::Outcomes;
 use crate::run::context::{RunContext, failed};
 use crate::run::drain_and_audit::{OpenShop, catch_up, outlast_outstanding};
 use crate::run::load_source::LoadSource;
+use crate::run::plan::ProgramPart;
 use crate::run::workload_load::WorkloadLoad;
 
 pub(in crate::run) struct WebShopLoad<'context> {
+    plan: ProgramPart<'context>,
     context: &'context RunContext<'context>,
     program: Running,
     shop: Arc<WebShop>,
@@ -34,22 +36,23 @@ pub(in crate::run) struct WebShopLoad<'context> {
 impl<'context> WebShopLoad<'context> {
     /// Starts the shop, opens the sale and warms it up. `None` if the run is stopped first.
     pub(in crate::run) async fn start(
+        plan: ProgramPart<'context>,
         context: &'context RunContext<'context>,
-        exec: &Exec,
         setup: &Setup,
         clients: &[Client],
         outcomes: Outcomes,
     ) -> Result<Option<Self>, InvalidReason> {
-        let Some(mut program) = Running::start(context, exec).await? else { return Ok(None) };
+        let Some(mut program) = Running::start(plan, context).await? else { return Ok(None) };
         let started = async {
-            let Some(shop) = open(context, setup, &mut program).await? else { return Ok(None) };
-            let (keys, run_tag) = (context.setup.keys.clone(), context.setup.info.run_tag.as_str().into());
+            let Some(shop) = open(plan, context, setup, &mut program).await? else { return Ok(None) };
+            let keys = plan.shop.workload.keys.clone();
+            let run_tag = plan.shop.run_tag.into();
             let seller = Shop { keys, run_tag, date: Box::default(), strategy: Arc::clone(&shop) as _ };
-            let workload = ShopSettings::from(&context.scenario.load).workload(&context.workload_plan(), None, seller, shop.catalogue());
-            Ok(WorkloadLoad::warm_up(context, workload, clients, outcomes).await?.map(|buyers| (shop, Box::new(buyers))))
+            let workload = ShopSettings::from(plan.shop.load).workload(&plan.shop.workload, None, seller, shop.catalogue());
+            Ok(WorkloadLoad::warm_up(plan.shop, context, workload, clients, outcomes).await?.map(|buyers| (shop, Box::new(buyers))))
         };
         match started.await {
-            Ok(Some((shop, buyers))) => Ok(Some(Self { context, program, shop, buyers })),
+            Ok(Some((shop, buyers))) => Ok(Some(Self { plan, context, program, shop, buyers })),
             not_started => {
                 program.stop(ProgramStop::RunStopped).await;
                 revoke_leases(context).await;
@@ -59,16 +62,21 @@ impl<'context> WebShopLoad<'context> {
     }
 }
 
-async fn open(context: &RunContext<'_>, setup: &Setup, program: &mut Running) -> Result<Option<Arc<WebShop>>, InvalidReason> {
+async fn open(
+    plan: ProgramPart<'_>,
+    context: &RunContext<'_>,
+    setup: &Setup,
+    program: &mut Running,
+) -> Result<Option<Arc<WebShop>>, InvalidReason> {
     let opening = Opening {
         instances: program.faults.instances.first_ports(),
-        start_timeout: context.scenario.program.start_timeout.0,
-        buyers: context.scenario.load.buyers,
-        timeout: context.scenario.load.timeout.0,
-        seed: context.setup.options.seed,
-        run_tag: &context.setup.info.run_tag,
+        start_timeout: plan.settings.start_timeout.0,
+        buyers: plan.shop.load.buyers,
+        timeout: plan.shop.load.timeout.0,
+        seed: plan.shop.workload.seed,
+        run_tag: plan.shop.run_tag,
         sink: context.sink.clone(),
-        gate: context.setup.gate.clone(),
+        gate: context.resources.gate.clone(),
     };
     let shop = tokio::select! {
         shop = WebShop::open(setup.clone(), opening) => shop,
@@ -91,10 +99,10 @@ fn sells_elsewhere(order: &str) -> InvalidReason {
 }
 
 /// Makes the last call and reads the books, each when the shop has come to rest.
-async fn examine(context: &RunContext<'_>, shop: &WebShop) {
-    let reservations_end = || sleep(context.scenario.program.reserves_for.unwrap_or_default().0);
+async fn examine(plan: ProgramPart<'_>, context: &RunContext<'_>, shop: &WebShop) {
+    let reservations_end = || sleep(plan.settings.reserves_for.unwrap_or_default().0);
     let comes_to_rest = async || {
-        outlast_outstanding(context).await;
+        outlast_outstanding(plan.cluster, context).await;
         // A member that is behind could serve the shop an old stock. The audit reports it.
         catch_up(context).await.is_ok()
     };
@@ -139,7 +147,7 @@ impl LoadSource for WebShopLoad<'_> {
     }
 
     fn calm_after_faults(&self) -> Duration {
-        self.context.scenario.program.recovery_time.0
+        self.plan.settings.recovery_time.0
     }
 
     async fn generate(&mut self, over: &CancellationToken) {
@@ -156,13 +164,13 @@ impl LoadSource for WebShopLoad<'_> {
 
     /// The shop keeps running until its last writes and its reservations have ended, and its books are read.
     async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason> {
-        let Self { context, program, shop, buyers } = *self;
+        let Self { plan, context, program, shop, buyers } = *self;
         let closed = buyers.close().await;
         shop.record_doubt().await;
         let reason = tokio::select! {
             biased;
             () = context.hurried() => ProgramStop::RunStopped,
-            () = examine(context, &shop) => ProgramStop::LoadOver,
+            () = examine(plan, context, &shop) => ProgramStop::LoadOver,
         };
         let has_used_etcd = program.proxy.began().is_some();
         program.stop(reason).await;

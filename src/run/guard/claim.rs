@@ -20,14 +20,14 @@ pub(super) enum Tenure {
 
 impl Guard {
     /// Call it after [`begin`](Self::begin), and before any other write. The marker is recorded, because the collectors see it too.
-    pub(in crate::run) async fn claim_prefix(&self, context: &RunContext<'_>) -> Result<(), InvalidReason> {
+    pub(in crate::run) async fn claim_prefix(&self, run_tag: &str, context: &RunContext<'_>) -> Result<(), InvalidReason> {
         // Nothing is ever removed without a prefix.
         if self.keys.prefix().is_empty() {
             return Ok(());
         }
         // Even a run that is interrupted now writes its barrier, and could not remove that without the marker.
         let target = target(context.direct.clone(), context.sink.clone(), CancellationToken::new());
-        match Claim::stake(&self.keys, &context.setup.info.run_tag, &target, self.has_leases).await {
+        match Claim::stake(&self.keys, run_tag, &target, self.has_leases).await {
             Ok(claim) => {
                 *self.tenure.lock() = Tenure::Held(claim);
                 Ok(())

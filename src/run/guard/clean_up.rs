@@ -18,14 +18,15 @@ use tokio_util::sync::CancellationToken;
 use super::Guard;
 use super::claim::Tenure;
 use crate::run::context::target;
-use crate::run::setup::Setup;
+use crate::run::plan::VisitPart;
+use crate::run::resources::Resources;
 
 /// How long a member gets to say what is left.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Guard {
     /// Cleans up after the load has ended and everything is recorded. Leases are revoked even if the keys are to be kept.
-    pub(in crate::run) async fn clean_up(&self, setup: &Setup, clients: Vec<Client>, sink: &Sink) -> Impact {
+    pub(in crate::run) async fn clean_up(&self, plan: VisitPart<'_>, resources: &Resources, clients: Vec<Client>, sink: &Sink) -> Impact {
         let held_back = self.counts().held_back;
         // The generator holds the record open, and keeps drivers alive.
         self.generator.lock().take();
@@ -33,7 +34,7 @@ impl Guard {
         self.account.set_plan(Plan::Finish);
         let target = target(clients, self.account.unrecorded_sink(), CancellationToken::new());
         let mut clean_up = CleanUp::new(&self.keys, &target);
-        let removes_keys = setup.prepared.removes_keys();
+        let removes_keys = resources.prepared.removes_keys();
         let tenure = std::mem::take(&mut *self.tenure.lock());
         match tenure {
             Tenure::Held(mut claim) => {
@@ -69,8 +70,8 @@ impl Guard {
                 "the database has reached its quota, so etcd rejects writes: compact, defragment, and run `etcdctl alarm disarm`"
             );
         }
-        let settings = setup.site.cluster_for_user(&setup.prepared);
-        let etcdctl = if setup.info.etcd.compatible.is_none() { settings.map(|settings| settings.etcdctl()) } else { None };
+        let settings = resources.site.cluster_for_user(&resources.prepared);
+        let etcdctl = if plan.etcd.compatible.is_none() { settings.map(|settings| settings.etcdctl()) } else { None };
         let foreign_keys = clean_up.foreign_keys(etcdctl.as_deref());
         Impact {
             held_back,

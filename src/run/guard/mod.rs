@@ -32,9 +32,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::RunError;
 use super::context::RunContext;
-use super::planned::PlannedRun;
-use super::setup::RunError;
+use super::plan::Draft;
 use crate::tasks::boxed;
 
 /// The share of the free space that the keys before the load may fill.
@@ -70,19 +70,19 @@ impl Guard {
     ///
     /// # Errors
     /// When the cluster has no room for the run, or its quota is unknown.
-    pub(super) async fn admit(run: &PlannedRun, prepared: &Prepared, keys: &Keyspace) -> Result<Option<Self>, RunError> {
+    pub(super) async fn admit(draft: &Draft, prepared: &Prepared, keys: &Keyspace) -> Result<Option<Self>, RunError> {
         if prepared.found().is_empty() {
             return Ok(None);
         }
-        let scenario = &run.options.scenario;
-        let load = scenario.load.workload_settings().footprint(&scenario.workload_plan(run.options.seed, keys));
+        let scenario = draft.scenario();
+        let load = scenario.load.workload_settings().footprint(&scenario.workload_plan(draft.options().seed, keys));
         let load = load.map_err(|error| RunError::Refused(error.to_string()))?;
         let named_quota = prepared.external().and_then(External::quota_bytes);
         let account = Account::open(&prepared.existing_clients().await?, named_quota, Plan::Load { clean_up_bytes: 0 }).await;
         account.require_quota().map_err(|error| RunError::Refused(error.to_string()))?;
         account.wallet().expect_operations_of(load.space.bytes.per_operation);
         // A step without a footprint is not available on an existing cluster.
-        let faults = run.plan.faults.iter().filter_map(|fault| Some((fault.inject.name(), fault.inject.facts().footprint?)));
+        let faults = draft.faults().faults.iter().filter_map(|fault| Some((fault.inject.name(), fault.inject.facts().footprint?)));
         let defragments = !scenario.load.housekeeping.defragment_every.0.is_zero();
         let housekeeping =
             defragments.then_some(("defragment", Footprint { blocked: Blocked::OneAtATime(Target::All), ..Footprint::NONE }));

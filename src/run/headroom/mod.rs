@@ -24,7 +24,8 @@ use tokio_util::sync::CancellationToken;
 pub use self::estimate::Estimate;
 use self::room::{Room, has_local_members};
 use self::tally::Tally;
-use super::setup::Setup;
+use super::plan::RecordingPart;
+use super::resources::Resources;
 use crate::scenario::Volume;
 
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -88,19 +89,19 @@ struct Circumstances {
 }
 
 impl Headroom {
-    pub(super) fn new(setup: &Setup, stop: CancellationToken) -> Self {
-        let scenario = &setup.options.scenario;
+    pub(super) fn new(plan: RecordingPart<'_>, resources: &Resources, stop: CancellationToken) -> Self {
+        let scenario = plan.scenario;
         Self {
             tally: Tally::new(scenario.cluster.members),
             circumstances: Circumstances {
                 has_local_members: has_local_members(scenario),
-                copies_database: !setup.plan.faults.is_empty() || !scenario.load.housekeeping.defragment_every.0.is_zero(),
-                is_checked_here: setup.site.pod().is_none(),
+                copies_database: !plan.faults.faults.is_empty() || !scenario.load.housekeeping.defragment_every.0.is_zero(),
+                is_checked_here: resources.site.pod().is_none(),
             },
-            directory: setup.directory.clone(),
-            deadline: setup.options.budget.map(|budget| Instant::now() + budget.0),
+            directory: plan.directory.to_owned(),
+            deadline: plan.budget.map(|budget| Instant::now() + budget.0),
             next_look: None,
-            shortened: setup.shortened.clone(),
+            shortened: resources.shortened.clone(),
             stop,
         }
     }

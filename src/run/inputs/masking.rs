@@ -11,7 +11,7 @@ use ticketcd_history::secrets::{self, EventMask, MissingSecret};
 use ticketcd_testbed::testbed::external::password;
 
 use super::references;
-use crate::run::setup::{LoadOrigin, Setup};
+use crate::run::plan::RecordingPart;
 use crate::scenario::Scenario;
 use crate::scenario::types::Strategy;
 
@@ -50,14 +50,13 @@ pub(super) fn hide_secrets(scenario: &mut Scenario) {
 }
 
 /// Puts the mask in front of all readers of a run. Without a secret, the readers stay as they are and nothing is added to their work.
-pub(in crate::run) fn around(readers: Vec<Box<dyn Reader>>, setup: &Setup) -> Vec<Box<dyn Reader>> {
-    let scenario = &setup.options.scenario;
-    let is_program = matches!(setup.load, LoadOrigin::Program(_));
+pub(in crate::run) fn around(readers: Vec<Box<dyn Reader>>, plan: RecordingPart<'_>) -> Vec<Box<dyn Reader>> {
+    let scenario = plan.scenario;
     let mut own: Vec<Blob> = Vec::new();
-    if !is_program || scenario.program_sells() {
-        own.push(setup.keys.key("meta:"));
-        if setup.info.workload == WorkloadKind::Shop {
-            own.extend(SHOP_KEYS.map(|kind| setup.keys.key(kind)));
+    if !plan.has_program || scenario.program_sells() {
+        own.push(plan.keys.key("meta:"));
+        if plan.info.workload == WorkloadKind::Shop {
+            own.extend(SHOP_KEYS.map(|kind| plan.keys.key(kind)));
         }
         for event in scenario.dataset.listing().iter().flat_map(|listing| &listing.events) {
             let names = [&event.location, &event.kind].into_iter().flatten().chain([&event.name]);
@@ -66,7 +65,7 @@ pub(in crate::run) fn around(readers: Vec<Box<dyn Reader>>, setup: &Setup) -> Ve
     }
     let Some(mask) = EventMask::new(&own) else { return readers };
     let has_script = matches!(scenario.load.strategy, Strategy::Command(_));
-    let has_foreign_data = is_program || has_script || !setup.info.testbed.owns_key_space;
+    let has_foreign_data = plan.has_program || has_script || !plan.info.testbed.owns_key_space;
     vec![Box::new(Masked { readers, mask, has_foreign_data })]
 }
 

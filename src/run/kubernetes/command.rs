@@ -19,7 +19,7 @@ use ticketcd_testbed::testbed::kubernetes::manifests::{COORDINATOR, Manifests};
 use ticketcd_testbed::testbed::kubernetes::{
     self, Deployment, Kubectl, KubernetesError, Layout, Pod, RelayError, SILENCE_MAX, UNUSED_TIMEOUT,
 };
-use ticketcd_testbed::testbed::{Capability, Cluster, CoordinatorSite, Prepared, TestbedError};
+use ticketcd_testbed::testbed::{Capability, Cluster, CoordinatorSite, Kubernetes, Prepared, TestbedError};
 use tokio_util::sync::CancellationToken;
 
 use super::api::Api;
@@ -27,7 +27,7 @@ use super::existing::ExistingPods;
 use super::inbox::Inbox;
 use super::protocol::{FromCoordinator, HEARTBEAT, Job, Order, Outbox, ToCoordinator, VERSION};
 use super::{loss, mirror};
-use crate::run::planned::PlannedRun;
+use crate::run::plan::Draft;
 use crate::run::{Recorded, RunError, RunOptions, directory, interrupt, note_left_out};
 use crate::scenario::Scenario;
 use crate::tasks::blocking;
@@ -42,25 +42,25 @@ impl From<KubernetesError> for RunError {
 ///
 /// # Errors
 /// What the run would be refused for.
-pub(in crate::run) fn manifests(run: &mut PlannedRun) -> Result<serde_json::Value, RunError> {
-    Ok(plan_objects(run, &Token::random())?.list())
+pub(in crate::run) fn manifests(draft: &mut Draft) -> Result<serde_json::Value, RunError> {
+    Ok(plan_objects(draft, &Token::random())?.list())
 }
 
 /// Makes a run, and copies its record into a directory of this machine. Without `interrupted` it watches for Ctrl-C by itself.
-pub(in crate::run) async fn launch(mut run: PlannedRun, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
-    if run.options.page.is_some() {
+pub(in crate::run) async fn launch(mut draft: Draft, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
+    if draft.options().page.is_some() {
         return Err(RunError::Refused("--live shows a run on this machine, and this one runs on Kubernetes".to_owned()));
     }
     let token = Token::random();
-    let manifests = plan_objects(&mut run, &token)?;
-    let directory = directory::create_for(run.options.directory.as_deref(), &run.options.scenario.name)?;
-    let is_default_directory = run.options.directory.is_none();
+    let manifests = plan_objects(&mut draft, &token)?;
+    let directory = directory::create_for(draft.options().directory.as_deref(), &draft.scenario().name)?;
+    let is_default_directory = draft.options().directory.is_none();
     let job = if interrupted.is_none() { Job::RunAlone } else { Job::RunOneOfMany };
     let interrupted = interrupted.unwrap_or_default();
     let watch = || interrupt::watch(interrupted.clone(), "stopping the load, fetching what was recorded and deleting the pods");
     let watching = (job == Job::RunAlone).then(watch).transpose();
     let watching = watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))?;
-    let launch = Launch { run, manifests, token, job, directory: Some(directory.clone()), interrupted: interrupted.clone() };
+    let launch = Launch { draft, manifests, token, job, directory: Some(directory.clone()), interrupted: interrupted.clone() };
     let conducted = blocking(move || launch.execute()).await?.map(drop);
     if let Some(watching) = watching {
         watching.abort();
@@ -104,38 +104,38 @@ pub async fn clean(scenario: &Scenario, prefix: String, quota: Option<Bound>, is
 
 /// Starts the pods of a cluster for a job that records nothing.
 async fn without_run(name: &str, cluster: Cluster, job: Job) -> Result<Served, RunError> {
-    let mut run = PlannedRun::new(RunOptions::new(Scenario { cluster, ..Scenario::new(name) }, 0, None));
+    let mut draft = Draft::new(RunOptions::new(Scenario { cluster, ..Scenario::new(name) }, 0, None));
     let token = Token::random();
-    let manifests = plan_objects(&mut run, &token)?;
+    let manifests = plan_objects(&mut draft, &token)?;
     let interrupted = CancellationToken::new();
     let watching = interrupt::watch(interrupted.clone(), "deleting the pods").map_err(|error| RunError::Internal(io_reason(&error)))?;
-    let launch = Launch { run, manifests, token, job, directory: None, interrupted };
+    let launch = Launch { draft, manifests, token, job, directory: None, interrupted };
     let served = blocking(move || launch.execute()).await?;
     watching.abort();
     served
 }
 
 /// Rejects what pods cannot do, and then describes the objects to create.
-fn plan_objects(run: &mut PlannedRun, token: &Token) -> Result<Manifests, RunError> {
-    let capabilities = kubernetes::capabilities(&run.options.scenario.cluster);
-    let may_skip = run.options.skip_unavailable_faults;
-    if !run.options.scenario.cluster.exists() {
+fn plan_objects(draft: &mut Draft, token: &Token) -> Result<Manifests, RunError> {
+    let capabilities = kubernetes::capabilities(&draft.scenario().cluster);
+    let may_skip = draft.options().skip_unavailable_faults;
+    if !draft.scenario().cluster.exists() {
         if may_skip {
-            note_left_out(&run.skip_unavailable(&capabilities));
+            note_left_out(&draft.skip_unavailable(&capabilities));
         }
-        run.check_capabilities(&capabilities)?;
+        draft.check_capabilities(&capabilities)?;
     } else if !may_skip {
         // The other checks need the number of members, which only the coordinator knows for an existing cluster.
-        run.check_faults(&capabilities)?;
+        draft.check_faults(&capabilities)?;
     }
-    let scenario = &run.options.scenario;
+    let scenario = draft.scenario();
     // Waits for a cluster that does not recover take minutes, and the record has yet to be fetched.
     let deadline = 2 * (UNUSED_TIMEOUT + scenario.predicted());
     Ok(Manifests::new(&scenario.cluster, scenario.load.drivers.unwrap_or(0), deadline, token.digest())?)
 }
 
 struct Launch {
-    run: PlannedRun,
+    draft: Draft,
     manifests: Manifests,
     token: Token,
     job: Job,
@@ -159,13 +159,10 @@ impl Launch {
         if self.job != Job::RunOneOfMany {
             announce(&format!("Kubernetes context {context} ({server}), namespace {namespace}"));
         }
-        // The record names where the run was, and a rerun goes there again.
-        let cluster = &mut self.run.options.scenario.cluster;
-        let settings = cluster.kubernetes.insert(self.manifests.settings.clone());
-        settings.context = Some(context.clone());
-        settings.namespace = Some(namespace.clone());
-        Deployment::check_permissions(&kubectl, cluster.deletes_pods())?;
-        let existing = ExistingPods::find(&kubectl, &self.run)?;
+        let settings = Kubernetes { context: Some(context.clone()), namespace: Some(namespace.clone()), ..self.manifests.settings.clone() };
+        self.draft.pin_kubernetes(settings);
+        Deployment::check_permissions(&kubectl, self.draft.scenario().cluster.deletes_pods())?;
+        let existing = ExistingPods::find(&kubectl, &self.draft)?;
         self.manifests.nodes_of_existing = existing.pods.iter().map(|pod| pod.node().to_owned()).collect();
 
         let deployment = Deployment::create(kubectl.clone(), self.manifests.clone())?;
@@ -183,7 +180,8 @@ impl Launch {
         let served = served.map_err(|error| loss::cause(&api, &error));
         let is_silent = stream.is_silent;
         drop(stream);
-        let (directory, scenario) = (self.directory.as_deref(), &self.run.options.scenario);
+        let directory = self.directory.as_deref();
+        let scenario = self.draft.scenario();
         let keys = directory.and_then(|directory| loss::settle_keys(&api, scenario, directory, is_silent, &self.interrupted));
         let etcd = match served {
             Ok(outcome) => outcome?,
@@ -195,7 +193,7 @@ impl Launch {
     /// `pods` are those of the run: the coordinator, the members, the drivers.
     fn order(&self, pods: &[Pod], existing: &ExistingPods, zones: &BTreeMap<String, String>) -> Result<Order, RunError> {
         let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, checks_thoroughly, only_online_checks, is_verbose, .. } =
-            self.run.options.clone();
+            self.draft.options().clone();
         let mut addresses = pods.iter().filter_map(Pod::address);
         let coordinator = addresses.next().ok_or_else(|| RunError::Internal("the coordinator has no address".to_owned()))?;
         let members = addresses.by_ref().take(if scenario.cluster.exists() { 0 } else { scenario.cluster.members.into() }).collect();

@@ -28,9 +28,9 @@ use super::inbox::Inbox;
 use super::mirror::Original;
 use super::protocol::{FromCoordinator, HEARTBEAT, Job, Order, Outbox, Request, ToCoordinator, VERSION};
 use crate::run::context::target;
-use crate::run::planned::PlannedRun;
+use crate::run::plan::Draft;
 use crate::run::site::Site;
-use crate::run::{RunError, RunOptions, prepare, record};
+use crate::run::{RunError, RunOptions, record};
 use crate::scenario;
 use crate::tasks::blocking;
 
@@ -219,8 +219,8 @@ async fn execute(
         is_verbose,
         ..RunOptions::new(scenario, seed, Some(directory))
     };
-    let mut run = PlannedRun::new(options);
-    let prepared = prepare(&mut run, Some(RunPods { layout: layout.clone(), deleter: Arc::clone(&api) as _ })).await?;
+    let mut draft = Draft::new(options);
+    let prepared = draft.prepare(Some(RunPods { layout: layout.clone(), deleter: Arc::clone(&api) as _ })).await?;
     match job {
         Job::Describe => {
             return launcher.send(&FromCoordinator::Etcd(prepared.etcd())).map_err(|error| RunError::NotCarriedOut(error.to_string()));
@@ -229,9 +229,9 @@ async fn execute(
         Job::RunAlone | Job::RunOneOfMany => {}
     }
     let Layout { coordinator: address, token, drivers, .. } = layout;
-    let password_file = kubernetes::password_file(&run.options.scenario.cluster);
+    let password_file = kubernetes::password_file(&draft.scenario().cluster);
     let in_pod = InPod { address, token, drivers, pods, password_file, is_alone: job == Job::RunAlone, api };
-    record(run, prepared, Site::Pod(in_pod), Some(interrupted)).await?.conducted
+    record(draft, prepared, Site::Pod(in_pod), Some(interrupted)).await?.conducted
 }
 
 /// Removes ticketcd's keys and leases under the prefix that the settings name.

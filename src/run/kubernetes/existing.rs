@@ -8,7 +8,7 @@ use ticketcd_testbed::testbed::kubernetes::{self, DeletionGuard, Kubectl, Pod};
 use ticketcd_testbed::testbed::{Capabilities, Capability, Domain};
 
 use crate::run::RunError;
-use crate::run::planned::PlannedRun;
+use crate::run::plan::Draft;
 
 pub(super) struct ExistingPods {
     /// None without a selector.
@@ -22,9 +22,8 @@ pub(super) struct ExistingPods {
 impl ExistingPods {
     /// # Errors
     /// When they are no cluster, or might not come back after the deletions that the run plans.
-    pub(super) fn find(kubectl: &Kubectl, run: &PlannedRun) -> Result<Self, RunError> {
-        let PlannedRun { options, plan } = run;
-        let cluster = &options.scenario.cluster;
+    pub(super) fn find(kubectl: &Kubectl, draft: &Draft) -> Result<Self, RunError> {
+        let cluster = &draft.scenario().cluster;
         let pods = cluster.selector().map(|selector| running_members(kubectl, selector)).transpose()?.unwrap_or_default();
         if let Some(domain) = cluster.kubernetes.as_ref().and_then(|settings| settings.one_member_per).filter(|_| !pods.is_empty()) {
             check_spread(kubectl, &pods, domain)?;
@@ -36,9 +35,9 @@ impl ExistingPods {
         let survey = guard.survey()?;
         let survives_quorum_loss = survey.survives_quorum_loss();
         // A fault that is not skipped is rejected here, where the cause is known.
-        let injected =
-            kubernetes::capabilities(cluster).with(Capability::LoseQuorum, survives_quorum_loss || !options.skip_unavailable_faults);
-        survey.check_plan(most_down_at_once(plan, &injected, pods.len()))?;
+        let injected = kubernetes::capabilities(cluster)
+            .with(Capability::LoseQuorum, survives_quorum_loss || !draft.options().skip_unavailable_faults);
+        survey.check_plan(most_down_at_once(draft.faults(), &injected, pods.len()))?;
         Ok(Self { pods, guard: Some(guard), survives_quorum_loss })
     }
 }

@@ -28,7 +28,7 @@ pub enum Unsuitable {
 }
 
 /// What a web shop is going to sell, and to whom.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Setup {
     pub(super) api: Api,
     pub(super) catalogue: Arc<Catalogue>,

@@ -1,54 +1,30 @@
-//! A run with its fault plan, and the checks of that plan which come before anything is started.
+//! Refuses a draft that cannot be carried out, before anything is started.
 
 use ticketcd_base::settings::types::Housekeeping;
+use ticketcd_base::terminal::{Screen, note};
+use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::InstanceRole;
-use ticketcd_testbed::fault::{Aim, Inject, Plan};
-use ticketcd_testbed::testbed::{Capabilities, Capability};
+use ticketcd_judge::explain;
+use ticketcd_testbed::fault::{self, Aim, Inject};
+use ticketcd_testbed::testbed::{Capabilities, Capability, Prepared};
 
-use super::{RunError, RunOptions, launcher};
-use crate::scenario::{RunKind, Unavailable, describe_problem};
+use super::Draft;
+use crate::run::{RunError, launcher};
+use crate::scenario::{RunKind, describe_problem};
+use crate::tasks::blocking;
 
-/// The options of a run, and the fault plan that follows from them. The checks and the injector all read this one plan.
-pub(super) struct PlannedRun {
-    pub(super) options: RunOptions,
-    pub(super) plan: Plan,
-}
-
-impl PlannedRun {
-    pub(super) fn new(options: RunOptions) -> Self {
-        Self { plan: options.scenario.scaled().fault_plan(options.seed), options }
-    }
-
-    /// Removes what the testbed cannot do and the run is allowed to skip. Returns the names of what it removed, each with the reason.
-    pub(super) fn skip_unavailable(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
-        let may_skip_wal = self.options.may_skip_wal();
-        let RunOptions { scenario, seed, skip_unavailable_faults, .. } = &mut self.options;
-        let mut skipped = if *skip_unavailable_faults {
-            [scenario.leave_out_unavailable(testbed), scenario.leave_out_housekeeping(testbed)].concat()
-        } else {
-            scenario.leave_out_optional(testbed)
-        };
-        if !skipped.is_empty() {
-            // The run records the reduced scenario, and a rerun must generate the same plan from it. Filtering the plan would not give that.
-            self.plan = scenario.scaled().fault_plan(*seed);
-        }
-        if may_skip_wal {
-            skipped.extend(scenario.leave_out_wal(testbed));
-        }
-        skipped
-    }
-
+impl Draft {
     /// The first fault that only a user's program can take.
     pub(super) fn fault_for_program(&self) -> Option<&Inject> {
-        let mut faults = self.plan.faults.iter().map(|fault| &fault.inject);
-        faults.find(|inject| matches!(inject.aim(), Aim::Instances(_)) && !self.options.scenario.can_hit_buyers(inject))
+        let mut faults = self.faults().faults.iter().map(|fault| &fault.inject);
+        faults.find(|inject| matches!(inject.aim(), Aim::Instances(_)) && !self.scenario().can_hit_buyers(inject))
     }
 
     /// Checks that a user's program can run where the scenario says, and that every fault of a program's instance has its target.
-    pub(super) fn check_program(&self) -> Result<(), RunError> {
-        let scenario = &self.options.scenario;
-        let mut instance_faults = self.plan.of_instances();
-        let problem = match self.options.kind {
+    pub(in crate::run) fn check_program(&self) -> Result<(), RunError> {
+        let scenario = self.scenario();
+        let mut instance_faults = self.faults().of_instances();
+        let problem = match self.options().kind {
             RunKind::Workload if scenario.shop.is_some() => {
                 Some("this scenario describes a web shop; run it with `ticketcd exec`".to_owned())
             }
@@ -81,8 +57,8 @@ impl PlannedRun {
     }
 
     /// Checks that a testbed can inject the run's faults.
-    pub(super) fn check_faults(&self, testbed: &Capabilities) -> Result<(), RunError> {
-        let scenario = &self.options.scenario;
+    pub(in crate::run) fn check_faults(&self, testbed: &Capabilities) -> Result<(), RunError> {
+        let scenario = self.scenario();
         if scenario.random_faults.as_ref().is_some_and(|random| !random.may_miss && random.fitting(scenario.load.duration).is_empty()) {
             return Err(RunError::Refused(format!(
                 "no fault of random_faults.pool fits between `from` and `calm_before_end` in a load of {}; use a longer load or shorter \
@@ -91,20 +67,20 @@ impl PlannedRun {
             )));
         }
         let has_pods = scenario.cluster.selector().is_some();
-        self.plan.check(testbed).map_err(|fault| RunError::Unavailable { fault, has_pods })
+        self.faults().check(testbed).map_err(|fault| RunError::Unavailable { fault, has_pods })
     }
 
     /// Checks that a testbed supports the run's faults and its housekeeping.
-    pub(super) fn check_capabilities(&self, testbed: &Capabilities) -> Result<(), RunError> {
-        let scenario = &self.options.scenario;
+    pub(in crate::run) fn check_capabilities(&self, testbed: &Capabilities) -> Result<(), RunError> {
+        let scenario = self.scenario();
         self.check_faults(testbed)?;
-        if let Some(missing) = scenario.lack_of_wal(testbed).filter(|_| !self.options.may_skip_wal()) {
+        if let Some(missing) = scenario.lack_of_wal(testbed).filter(|_| !self.options().may_skip_wal()) {
             return Err(RunError::Refused(format!(
                 "the scenario checks that etcd syncs its WAL (cluster.record_protocol), but {missing}. To run without that check, pass \
                  --skip-unavailable-faults"
             )));
         }
-        if scenario.load.drivers.is_some_and(|drivers| drivers > 0) && self.plan.faults.iter().any(|fault| fault.inject.restores()) {
+        if scenario.load.drivers.is_some_and(|drivers| drivers > 0) && self.faults().faults.iter().any(|fault| fault.inject.restores()) {
             let problem = "load drivers would keep using the revisions from before a restore; remove load.drivers from this run";
             return Err(RunError::Refused(problem.to_owned()));
         }
@@ -113,5 +89,25 @@ impl PlannedRun {
         let maintenance = [(compact_every, Capability::Compact), (defragment_every, Capability::Defragment)];
         let needed: Vec<Capability> = maintenance.into_iter().filter(|(every, _)| !every.0.is_zero()).map(|(_, needed)| needed).collect();
         Ok(testbed.require(&needed)?)
+    }
+
+    /// Checks the members' etcd releases, and lists them for the user if they differ.
+    ///
+    /// # Errors
+    /// When etcd does not support these releases in one cluster, or does not support a planned upgrade or downgrade.
+    pub(super) async fn check_releases(&self, prepared: &Prepared) -> Result<(), RunError> {
+        let plan = self.faults().clone();
+        let versions = prepared.versions();
+        if versions.iter().any(|version| Some(version) != versions.first()) {
+            let names: Vec<String> = versions.iter().map(ToString::to_string).collect();
+            let members = (0..).map(MemberIndex).zip(names.iter().map(|name| vec![name.as_str()]));
+            note(Screen::of_stderr().message(&format!("members run etcd {}", explain::releases(members))));
+        }
+        if !prepared.found().is_empty() {
+            // The cluster is already running, and none of its members will be replaced.
+            return Ok(());
+        }
+        let checked = blocking(move || fault::check_releases(&plan, &versions)).await?;
+        checked.map_err(|error| RunError::Releases(error.into()))
     }
 }
