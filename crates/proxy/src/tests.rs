@@ -340,3 +340,12 @@ fn what_the_gateway_gets_and_the_proxy_cannot_read_is_counted() {
         assert_eq!((request(&events), unrecorded(&events)), (None, 1), "{body}");
     }
 }
+
+#[test]
+fn a_response_without_a_length_is_not_blamed_on_the_member() {
+    let request = "POST /v3/kv/range HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}";
+    let response = "HTTP/1.0 200 OK\r\n\r\n{\"header\":{\"revision\":\"8\"}}";
+    let events = record_bytes(vec![(Side::Program, request.into()), (Side::Member, response.into())]);
+    assert!(matches!(outcome(&events), Some(CallOutcome::Unknown { code, .. }) if code != CallOutcome::MALFORMED), "{events:?}");
+    assert_ne!(unrecorded(&events), 0);
+}

@@ -35,6 +35,7 @@ pub(crate) struct Gateway {
     streams: u32,
     /// Of the response that is being read.
     status: u16,
+    is_chunked: bool,
     /// Whether the last complete response was the one after which the program wanted the connection to be closed.
     has_sent_last_response: bool,
 }
@@ -113,8 +114,9 @@ impl Gateway {
                 each(Side::Member, Frame::Data { stream, bytes: &UNREADABLE });
                 return None;
             }
-            (Part::Response { status, .. }, _) => {
+            (Part::Response { status, is_chunked, .. }, _) => {
                 self.status = status;
+                self.is_chunked = is_chunked;
                 *body = Body::default();
                 if is_head {
                     self.readers[Side::Member as usize].skip_body();
@@ -131,8 +133,11 @@ impl Gateway {
             }
             (Part::End, _) if self.status < 200 => {}
             (Part::End, _) => {
+                // A large response to an HTTP/1.0 client has no length, and lasts until the connection is closed. The reader takes its body
+                // for empty, which must not be blamed on the member.
+                let is_read = body.is_whole() && (body.has_values || self.is_chunked);
                 match self.status {
-                    200 if body.is_whole() => end(stream, 0, "", each),
+                    200 if is_read => end(stream, 0, "", each),
                     200 => each(Side::Member, Frame::Data { stream, bytes: &UNREADABLE }),
                     status => end(stream, GRPC_UNKNOWN, &format!("HTTP status {status}"), each),
                 }
