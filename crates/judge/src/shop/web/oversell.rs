@@ -250,8 +250,9 @@ impl Oversell {
             let left =
                 sale.left_by_books(kind).filter(|left| *left >= quantity && kind.unsold().saturating_sub(kind.uncertain) < quantity)?;
             Some(format!(
-                "After the load, the shop still called the {} sold out, although its own books then showed {left} left. Only orders \
-                 without a clear response could have held them; if the shop needs time to release those, set program.reserves_for.",
+                "After the load, the shop still reported the {} as sold out, although its own books showed {left} left. Those tickets \
+                 may have been reserved for orders that got no clear response. If the shop needs time to release such reservations, set \
+                 program.reserves_for.",
                 kind.name()
             ))
         })
