@@ -90,15 +90,15 @@ struct Mark {
     order: OrderKey,
 }
 
-/// The kinds of operations: what each is called, and whether it wrote.
+/// The kinds of operations: what each is called, without an article, and whether it wrote.
 const KINDS: [(&str, bool); 7] = [
-    ("the read", false),
-    ("the read-only transaction", false),
-    ("the put", true),
-    ("the deletion", true),
-    ("the transaction", true),
-    ("the call", false),
-    ("the transaction whose compare failed", false),
+    ("read", false),
+    ("read-only transaction", false),
+    ("put", true),
+    ("deletion", true),
+    ("transaction", true),
+    ("call", false),
+    ("transaction whose compare failed", false),
 ];
 
 /// The index of read-only transactions among them.
@@ -139,7 +139,7 @@ impl Mark {
 
     fn describe(self, run_tag: &str) -> String {
         let (what, _) = self.kind();
-        format!("{what} {}", self.call().describe(run_tag))
+        format!("the {what} {}", self.call().describe(run_tag))
     }
 }
 
@@ -313,7 +313,7 @@ impl RealTime {
 /// How an operation came to miss what a client already `knew`.
 fn steps(knew: Mark, missed: Mark) -> AnomalyTable {
     let step = |mark: Mark, action: String| AnomalyRow { actor: mark.call.worker.to_string(), action, ..AnomalyRow::default() };
-    let request = |mark: Mark| mark.kind().0.replace("the ", "a ");
+    let request = |mark: Mark| format!("a {}", mark.kind().0);
     let response = |mark: Mark| format!("gets revision {} from {}", mark.revision(), mark.call().member.name());
     let (caption, lowest) = if missed.wrote() {
         ("etcd gave a write a revision that a client had already seen.".to_owned(), knew.revision() + 1)
