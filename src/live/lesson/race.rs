@@ -3,7 +3,7 @@
 use serde::Serialize;
 use ticketcd_history::names::CheckName;
 use ticketcd_judge::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
-use ticketcd_judge::core::verdict::SequenceStep;
+use ticketcd_judge::core::verdict::{SequenceStep, StepRole};
 use ticketcd_judge::etcd::protocol::walkthrough::Subject;
 use ticketcd_judge::shop::ledger::DUPLICATE_ORDER;
 use ticketcd_report::conclusion::Culprit;
@@ -56,23 +56,23 @@ impl Race {
 
     /// Who has the purchase on disk when. The Raft messages in between are left to the terminal and the report.
     fn of_purchase(sequence: &[SequenceStep]) -> Option<Self> {
-        let request = sequence.iter().find(|step| step.label == "request")?;
-        let leader = sequence.iter().find(|step| step.label.starts_with("MsgApp ")).map(|step| &step.from);
+        let leader = sequence.iter().find(|step| step.role == Some(StepRole::Append)).map(|step| &step.from);
         let mut synced = Vec::new();
         let mut steps = Vec::new();
         for step in sequence {
             let mut actor = if leader == Some(&step.from) { format!("{} (leader)", step.from) } else { step.from.clone() };
-            let action = if step.label == "request" {
-                "buyer".clone_into(&mut actor);
-                format!("sends it to {}", step.to)
-            } else if step.to == request.from {
-                "confirms it to the buyer".to_owned()
-            } else if step.label.starts_with("fsync of entr") && !synced.contains(&step.from) {
-                synced.push(step.from.clone());
-                synced.sort();
-                "writes it to disk".to_owned()
-            } else {
-                continue;
+            let action = match step.role {
+                Some(StepRole::Request) => {
+                    "buyer".clone_into(&mut actor);
+                    format!("sends it to {}", step.to)
+                }
+                Some(StepRole::Response) => "confirms it to the buyer".to_owned(),
+                Some(StepRole::EntrySync) if !synced.contains(&step.from) => {
+                    synced.push(step.from.clone());
+                    synced.sort();
+                    "writes it to disk".to_owned()
+                }
+                _ => continue,
             };
             let held = if synced.is_empty() { "nobody".to_owned() } else { synced.join(", ") };
             steps.push(Step { actor, action, held: Some(held), ..Step::default() });
@@ -168,19 +168,25 @@ mod tests {
 
     #[test]
     fn a_purchase_shows_who_had_it_on_disk_when_it_was_confirmed() {
+        let step = |from: &str, to: &str, role| SequenceStep {
+            at_seconds: 0.0,
+            from: from.into(),
+            to: to.into(),
+            label: String::new(),
+            role: Some(role),
+        };
         let sequence = [
-            ["client", "m1", "request"],
-            ["m1", "m1", "fsync of entry 16"],
-            ["m1", "m2", "MsgApp term 2, entry 16, commit 15"],
-            ["m2", "m2", "fsync of entries 15–16"],
-            ["m1", "client", "response: OK"],
-            ["m3", "m3", "fsync of entry 16"],
+            step("client", "m1", StepRole::Request),
+            step("m1", "m1", StepRole::EntrySync),
+            step("m1", "m2", StepRole::Append),
+            step("m2", "m2", StepRole::EntrySync),
+            step("m1", "client", StepRole::Response),
+            step("m3", "m3", StepRole::EntrySync),
         ];
-        let step = |[from, to, label]: [&str; 3]| SequenceStep { at_seconds: 0.0, from: from.into(), to: to.into(), label: label.into() };
-        let steps = Race::of_purchase(&sequence.map(step)).unwrap().steps;
+        let steps = Race::of_purchase(&sequence).unwrap().steps;
         let shown: Vec<String> = steps.into_iter().map(|step| format!("{}: {}", step.actor, step.held.unwrap())).collect();
         assert_eq!(shown, ["buyer: nobody", "m1 (leader): m1", "m2: m1, m2", "m1 (leader): m1, m2", "m3: m1, m2, m3"]);
-        let without_fsyncs: Vec<SequenceStep> = sequence.map(step).into_iter().filter(|step| !step.label.starts_with("fsync")).collect();
+        let without_fsyncs: Vec<SequenceStep> = sequence.into_iter().filter(|step| step.role != Some(StepRole::EntrySync)).collect();
         assert!(Race::of_purchase(&without_fsyncs).is_none());
     }
 

@@ -267,6 +267,23 @@ pub struct SequenceStep {
     pub to: String,
     /// What happens, in the names of etcd's Raft library: `MsgAppResp term 2, index 7`.
     pub label: String,
+    /// Its part in the replication of a write. Other steps, such as votes and heartbeats, have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<StepRole>,
+}
+
+/// The part that a step plays in the replication of a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum StepRole {
+    /// The client sends its request.
+    Request,
+    /// The leader sends a `MsgApp`.
+    Append,
+    /// A member syncs entries to its WAL.
+    EntrySync,
+    /// The client gets its response.
+    Response,
 }
 
 impl Anomaly {

@@ -57,8 +57,13 @@ mod tests {
 
     #[test]
     fn messages_are_arrows_and_syncs_are_dots() {
-        let step =
-            |from: &str, to: &str, label: &str| SequenceStep { at_seconds: 1.5, from: from.into(), to: to.into(), label: label.into() };
+        let step = |from: &str, to: &str, label: &str| SequenceStep {
+            at_seconds: 1.5,
+            from: from.into(),
+            to: to.into(),
+            label: label.into(),
+            role: None,
+        };
         let steps = [step("m1", "m3", "append"), step("m3", "m3", "fsync"), step("m2", "m1", "ack")];
         let expected = [
             "           m1      m2      m3",

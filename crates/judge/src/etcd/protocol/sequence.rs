@@ -5,7 +5,7 @@ use ticketcd_history::call::Invoke;
 use ticketcd_history::protocol::{Entry, Message, MessageBody, ProtocolEvent, Step, WalRecord};
 use ticketcd_history::{Nanos, seconds};
 
-use crate::core::verdict::SequenceStep;
+use crate::core::verdict::{SequenceStep, StepRole};
 
 const CLIENT: &str = "client";
 
@@ -26,14 +26,34 @@ pub(super) fn to_sequence_step(event: &ProtocolEvent) -> Option<SequenceStep> {
         Step::Sent(Message { to, delayed: false, .. }) | Step::Delivered(Message { to, .. }) => *to,
         _ => event.member,
     };
-    Some(SequenceStep { at_seconds: seconds(event.at), from: event.member.name(), to: to.name(), label })
+    Some(SequenceStep { at_seconds: seconds(event.at), from: event.member.name(), to: to.name(), label, role: role_of(&event.step) })
+}
+
+fn role_of(step: &Step) -> Option<StepRole> {
+    match step {
+        Step::Sent(message) | Step::Delivered(message) if matches!(message.body, MessageBody::Append { .. }) => Some(StepRole::Append),
+        Step::Synced(_) if step.entries().next().is_some() => Some(StepRole::EntrySync),
+        _ => None,
+    }
 }
 
 /// Puts the request and the response of a successful call among other steps.
 pub(super) fn with_call(mut steps: Vec<SequenceStep>, invoke: &Invoke, done: Nanos) -> Vec<SequenceStep> {
     let member = invoke.member.name();
-    steps.push(SequenceStep { at_seconds: seconds(invoke.sent), from: CLIENT.into(), to: member.clone(), label: "request".into() });
-    steps.push(SequenceStep { at_seconds: seconds(done), from: member, to: CLIENT.into(), label: "response: OK".into() });
+    steps.push(SequenceStep {
+        at_seconds: seconds(invoke.sent),
+        from: CLIENT.into(),
+        to: member.clone(),
+        label: "request".into(),
+        role: Some(StepRole::Request),
+    });
+    steps.push(SequenceStep {
+        at_seconds: seconds(done),
+        from: member,
+        to: CLIENT.into(),
+        label: "response: OK".into(),
+        role: Some(StepRole::Response),
+    });
     steps.sort_by(|one, other| one.at_seconds.total_cmp(&other.at_seconds));
     steps
 }
