@@ -224,6 +224,7 @@ mod tests {
             name: check.to_owned(),
             verdict: Verdict::Violation,
             reason: None,
+            grounds: None,
             evidence: BTreeMap::new(),
             anomalies: groups.iter().map(group).collect(),
             revenue: Vec::new(),

@@ -80,6 +80,7 @@ fn finding(name: &str, evidence: &[(&str, u64)]) -> Finding {
         name: name.to_owned(),
         verdict: Verdict::Pass,
         reason: None,
+        grounds: None,
         evidence: evidence.iter().map(|(name, number)| ((*name).to_owned(), *number)).collect(),
         anomalies: Vec::new(),
         revenue: Vec::new(),

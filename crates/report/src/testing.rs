@@ -104,6 +104,7 @@ pub(super) fn finding(name: &str, verdict: Verdict, evidence: &[(&str, u64)]) ->
         name: name.to_owned(),
         verdict,
         reason: None,
+        grounds: None,
         evidence,
         anomalies: Vec::new(),
         revenue: Vec::new(),

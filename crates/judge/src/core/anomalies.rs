@@ -9,6 +9,7 @@ use itertools::Itertools;
 
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{CheckInfo, FaultWindow};
+use crate::core::grounds::Grounds;
 #[cfg(test)]
 use crate::core::reported;
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
@@ -92,10 +93,16 @@ impl Anomalies {
         self.groups.into_iter().map(|(_, group)| group).sorted_by(|one, other| by_time(&one.first, &other.first)).collect()
     }
 
-    /// Builds the finding of a check. The verdict is a violation if there are anomalies, unknown if `lacking` gives a reason why the
+    /// Builds the finding of a check. The verdict is a violation if there are anomalies, unknown if `lacking` gives any reason why the
     /// evidence is insufficient, and otherwise a pass. The engine later adds the faults in force and marks consequences.
-    pub fn into_finding(self, check: &'static CheckInfo, evidence: BTreeMap<String, u64>, lacking: Option<String>) -> Finding {
-        let verdict = match (self.is_empty(), &lacking) {
+    pub fn into_finding(
+        self,
+        check: &'static CheckInfo,
+        evidence: BTreeMap<String, u64>,
+        lacking: impl IntoIterator<Item = String>,
+    ) -> Finding {
+        let grounds = Grounds::new(lacking);
+        let verdict = match (self.is_empty(), &grounds) {
             (false, _) => Verdict::Violation,
             (true, Some(_)) => Verdict::Unknown,
             (true, None) => Verdict::Pass,
@@ -104,7 +111,8 @@ impl Anomalies {
         Finding {
             name: check.name.to_owned(),
             verdict,
-            reason: lacking,
+            reason: grounds.as_ref().map(Grounds::to_string),
+            grounds,
             evidence,
             anomalies,
             revenue: Vec::new(),
@@ -136,17 +144,6 @@ pub fn evidence<const N: usize>(counts: [(&str, u64); N]) -> BTreeMap<String, u6
     let mut evidence = BTreeMap::new();
     evidence.extend(counts.map(|(name, count)| (name.to_owned(), count)));
     evidence
-}
-
-/// Joins the first three sentences into one reason, and says how many more there are.
-pub fn one_reason(reasons: &[String]) -> Option<String> {
-    let first = reasons.iter().take(3).join(" ");
-    match reasons.len() {
-        0 => None,
-        1..=3 => Some(first),
-        4 => Some(format!("{first} There is one more reason.")),
-        all => Some(format!("{first} There are {} more reasons.", all - 3)),
-    }
 }
 
 #[cfg(test)]
@@ -199,13 +196,5 @@ mod tests {
         let mut anomalies = Anomalies::default();
         anomalies.add(&LATE, 1, anomaly(1));
         assert_eq!(verdict(anomalies, Some("Nothing was seen.")), Verdict::Violation);
-    }
-
-    #[test]
-    fn many_reasons_become_one() {
-        let reasons: Vec<String> = (1..=5).map(|number| format!("Reason {number}.")).collect();
-        assert_eq!(one_reason(&reasons[..0]), None);
-        assert_eq!(one_reason(&reasons[..2]).unwrap(), "Reason 1. Reason 2.");
-        assert_eq!(one_reason(&reasons).unwrap(), "Reason 1. Reason 2. Reason 3. There are 2 more reasons.");
     }
 }

@@ -11,6 +11,7 @@ pub mod engine;
 pub mod evidence;
 pub(crate) mod excerpt;
 pub(crate) mod galloping;
+pub mod grounds;
 mod isolated_checks;
 pub mod key_space;
 pub(crate) mod reached;

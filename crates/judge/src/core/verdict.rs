@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::cause::{Cause, Standing};
+use crate::core::grounds::Grounds;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// The key in a finding's `evidence` that marks a check that panicked.
@@ -33,6 +34,9 @@ pub struct Finding {
     pub verdict: Verdict,
     /// Why the verdict is unknown, or another remark, in a sentence.
     pub reason: Option<String>,
+    /// The reason as a value. It is needed only to decide the verdict of the run, so it is not stored.
+    #[serde(skip)]
+    pub grounds: Option<Grounds>,
     /// What was checked: counts by name, such as `revisions` or `orders_resolved`.
     pub evidence: BTreeMap<String, u64>,
     /// What is wrong, grouped by kind.
@@ -116,6 +120,32 @@ pub struct OversoldType {
 }
 
 impl Finding {
+    /// Replaces the reason, both as a value and in words.
+    pub fn set_reason(&mut self, sentence: String) {
+        self.set_grounds(Grounds::new([sentence]));
+    }
+
+    /// Adds a sentence to the reason. If there was no reason, the sentence becomes the cause.
+    pub fn add_reason(&mut self, sentence: String) {
+        match self.grounds.take() {
+            Some(grounds) => self.set_grounds(Some(grounds.with(sentence))),
+            None => self.set_reason(sentence),
+        }
+    }
+
+    /// Uses `remark` as the reason, unless the finding already has one.
+    pub(crate) fn or_remark(mut self, remark: Option<String>) -> Self {
+        if self.grounds.is_none() {
+            self.set_grounds(Grounds::new(remark));
+        }
+        self
+    }
+
+    pub(crate) fn set_grounds(&mut self, grounds: Option<Grounds>) {
+        self.reason = grounds.as_ref().map(Grounds::to_string);
+        self.grounds = grounds;
+    }
+
     /// Whether the check itself failed with an internal error.
     pub fn has_internal_error(&self) -> bool {
         self.evidence.contains_key(INTERNAL_ERRORS)

@@ -18,7 +18,7 @@ use ticketcd_history::probe::{ATTEMPTS, Control, FORGED_TOKEN, NO_TOKEN, ProbeAt
 use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 use super::generated::{CHANGED_BY_RESTART, GeneratedRequests, INVALID_REQUEST_ACCEPTED, VALID_REQUEST_REJECTED, WRONG_EFFECT};
-use crate::core::anomalies::{evidence, one_reason};
+use crate::core::anomalies::evidence;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
@@ -144,7 +144,7 @@ impl Check for Availability {
         }
         counts.extend(evidence([("probes_succeeded", self.succeeded), ("failed_attempts", self.failed_attempts)]));
         counts.extend((self.isolations > 0).then(|| ("isolations_probed".to_owned(), self.isolations)));
-        anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
+        anomalies.into_finding(&CHECK, counts, reasons)
     }
 }
 

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
@@ -198,7 +198,7 @@ impl Check for Snapshot {
         }
         let complete = self.readings.values().filter(|reading| reading.is_complete).count();
         let counts = evidence([("keys", self.keys), ("readings", complete as u64), ("expired_keys", self.expired.len() as u64)]);
-        self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
+        self.anomalies.into_finding(&CHECK, counts, reasons)
     }
 }
 

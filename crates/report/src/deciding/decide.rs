@@ -281,11 +281,8 @@ pub(crate) fn inconclusive<'run>(facts: impl Into<RunFacts<'run>>) -> impl Itera
 
 /// The same checks, grouped so that a reason that several of them share is given once.
 fn inconclusive_by_reason(facts: RunFacts<'_>) -> Vec<Vec<&Finding>> {
-    // A check may add a sentence of its own, such as its scope.
-    let is_alike = |one: &Finding, other: &Finding| match (&one.reason, &other.reason) {
-        (Some(ours), Some(theirs)) if one.anomalies.is_empty() && other.anomalies.is_empty() => {
-            ours.starts_with(theirs) || theirs.starts_with(ours)
-        }
+    let is_alike = |one: &Finding, other: &Finding| match (&one.grounds, &other.grounds) {
+        (Some(ours), Some(theirs)) if one.anomalies.is_empty() && other.anomalies.is_empty() => ours.agrees_with(theirs),
         _ => false,
     };
     let mut groups: Vec<Vec<&Finding>> = Vec::new();

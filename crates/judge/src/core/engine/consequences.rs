@@ -1,8 +1,6 @@
 //! Finds the [`Cause`] of each anomaly that is a consequence of something else. Whether the anomaly then counts against the run is decided
 //! later, together with the waivers.
 
-use itertools::Itertools;
-
 use super::follow_on::Triggers;
 use crate::core::anomalies::{add_faults_in_force, by_time};
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
@@ -76,8 +74,8 @@ impl Consequences<'_> {
                 finding.verdict = Verdict::Unknown;
             }
             match (info.if_shared, self.end.info.prefix.as_str()) {
-                (SharedScope::WithinPrefix(_), "") => append_to_reason(finding, "Checked from the beginning of the run on.".to_owned()),
-                (SharedScope::WithinPrefix(_), prefix) => append_to_reason(finding, format!("Checked within the prefix {prefix}.")),
+                (SharedScope::WithinPrefix(_), "") => finding.add_reason("Checked from the beginning of the run on.".to_owned()),
+                (SharedScope::WithinPrefix(_), prefix) => finding.add_reason(format!("Checked within the prefix {prefix}.")),
                 _ => {}
             }
         }
@@ -99,7 +97,7 @@ impl Consequences<'_> {
             }
             if has_only_consequences(finding) {
                 finding.verdict = Verdict::Unknown;
-                append_to_reason(finding, "A request may have bypassed the proxy, or be of a kind that it does not record.".to_owned());
+                finding.add_reason("A request may have bypassed the proxy, or be of a kind that it does not record.".to_owned());
             }
         }
     }
@@ -190,7 +188,7 @@ impl Consequences<'_> {
         }
         if has_only_consequences(finding) {
             finding.verdict = Verdict::Unknown;
-            finding.reason = Some(format!("The findings came after a fault that etcd does not promise to survive: {}.", fault.name));
+            finding.set_reason(format!("The findings came after a fault that etcd does not promise to survive: {}.", fault.name));
         }
     }
 
@@ -205,7 +203,7 @@ impl Consequences<'_> {
         let Some(changed) = changed else { return };
         blame_from_revision(finding, Revision::MIN, &Cause::ChangedFile { file: changed.to_owned() });
         finding.verdict = Verdict::Unknown;
-        finding.reason = Some(format!("{changed} was changed after the run, so findings based on it are not evidence."));
+        finding.set_reason(format!("{changed} was changed after the run, so findings based on it are not evidence."));
     }
 
     /// Makes a finding unknown if calls are duplicated or missing, because such a history supports neither a violation nor a pass.
@@ -213,7 +211,7 @@ impl Consequences<'_> {
         if self.flaws.iter().any(|flaw| matches!(flaw, RecordFlaw::Calls { .. })) {
             blame_from_revision(finding, Revision::MIN, &Cause::FlawedHistory);
             finding.verdict = Verdict::Unknown;
-            finding.reason = Some("Calls are duplicated or missing in the history.".to_owned());
+            finding.set_reason("Calls are duplicated or missing in the history.".to_owned());
         }
     }
 
@@ -236,7 +234,7 @@ impl Consequences<'_> {
         }
         if !finding.anomalies.iter().any(|group| stands(group) && group.cause.as_ref().is_none_or(Cause::is_violation)) {
             finding.verdict = Verdict::Unknown;
-            finding.reason = Some(format!("The last requests of driver {driver} are missing from the record."));
+            finding.set_reason(format!("The last requests of driver {driver} are missing from the record."));
         }
     }
 
@@ -281,9 +279,5 @@ fn has_only_consequences(finding: &Finding) -> bool {
 /// Turns a pass into unknown, and adds `reason` to the finding whatever its verdict.
 fn downgrade_pass(finding: &mut Finding, reason: String) {
     finding.verdict = finding.verdict.max(Verdict::Unknown);
-    append_to_reason(finding, reason);
-}
-
-fn append_to_reason(finding: &mut Finding, sentence: String) {
-    finding.reason = Some(finding.reason.take().into_iter().chain([sentence]).join(" "));
+    finding.add_reason(reason);
 }

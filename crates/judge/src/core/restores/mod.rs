@@ -168,7 +168,7 @@ fn keep_proofs(findings: &mut [Finding], before: Finding) {
         if let Some(doubtful) = finding.anomalies.iter_mut().find(|group| group.kind == proof.kind && is_excused_by_lost_driver(group)) {
             *doubtful = proof;
             finding.verdict = Verdict::Violation;
-            finding.reason = None;
+            finding.set_grounds(None);
         }
     }
 }
@@ -186,7 +186,7 @@ fn add_earlier_finding(findings: &mut Vec<Finding>, earlier: Finding) {
     };
     if is_conclusive && earlier.verdict > finding.verdict {
         finding.verdict = earlier.verdict;
-        finding.reason = earlier.reason;
+        finding.set_grounds(earlier.grounds);
     }
     if is_conclusive {
         for (name, count) in earlier.evidence {

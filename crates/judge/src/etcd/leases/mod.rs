@@ -20,7 +20,7 @@ use self::book::{Book, Entries, Use, UseResult};
 use self::conditions::Conditions;
 use self::late::CalmIntervals;
 use self::lateness::Delays;
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::evidence::Evidence;
@@ -214,8 +214,8 @@ impl Check for Leases {
         let remark = format!("{} ended early, but the leader may have changed in between.", counted(early, "lease"));
         // A log that starts late lacks the attachments before it.
         let anomalies = if end.info.records_every_write() { review.anomalies } else { Anomalies::default() };
-        let finding = anomalies.into_finding(&CHECK, counts, one_reason(&reasons));
-        Finding { reason: finding.reason.or((early > 0).then_some(remark)), ..finding }
+        let finding = anomalies.into_finding(&CHECK, counts, reasons);
+        finding.or_remark((early > 0).then_some(remark))
     }
 }
 

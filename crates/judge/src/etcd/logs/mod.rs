@@ -25,7 +25,7 @@ use itertools::{Itertools as _, MultiPeek};
 use serde::Deserialize;
 
 use self::precursors::Precursors;
-use crate::core::anomalies::{Anomalies, one_reason};
+use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
@@ -211,7 +211,7 @@ impl Check for Logs {
             scan.anomalies.add(&CORRUPTION, *at, Anomaly::of_member(*member, explanation));
         }
         let reasons = [scan.unread, scan.machine_trouble.into_values().collect(), scan.cut, scan.not_started].concat();
-        scan.anomalies.into_finding(&CHECK, scan.counts, one_reason(&reasons))
+        scan.anomalies.into_finding(&CHECK, scan.counts, reasons)
     }
 }
 

@@ -166,7 +166,7 @@ impl Check for Durability {
         }
         let has_unchecked = self.wals.values().any(|wal| wal.snapshots.has_unchecked);
         let unchecked = has_unchecked.then(|| "A backend could not be decoded, so its snapshots were not checked.".to_owned());
-        Finding { reason: finding.reason.or(self.quorum.remark()).or(unchecked), ..finding }
+        finding.or_remark(self.quorum.remark().or(unchecked))
     }
 }
 

@@ -98,7 +98,7 @@ impl Check for Raft {
         let lacking = self.hole.or_else(|| (self.messages == 0).then(|| NO_MESSAGES.to_owned()));
         let lacking = lacking.or_else(|| (self.elections.won() == 0).then(|| "No member became the leader.".to_owned()));
         let finding = self.trace.anomalies.into_finding(&CHECK, counts, lacking);
-        Finding { reason: finding.reason.or(self.quorum.remark()), ..finding }
+        finding.or_remark(self.quorum.remark())
     }
 }
 

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use self::loss_limit::{LossLimit, STALE_SNAPSHOT, SURVIVOR_LOST_WRITES};
 use self::stuck::{How, Stuck, StuckMembers};
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
@@ -232,7 +232,7 @@ impl Check for Recovery {
             ("samples_unanswered", self.samples_without_response),
             ("unexpected_exits", self.crashes.len() as u64),
         ]);
-        let mut finding = violations.into_finding(&CHECK, counts, one_reason(&reasons));
+        let mut finding = violations.into_finding(&CHECK, counts, reasons);
         finding.anomalies.extend(loud.into_groups(&CHECK));
         finding
     }

@@ -25,7 +25,7 @@ use rustc_hash::FxHashMap;
 
 use self::admission::AdmissionComparer;
 use self::contents::{Contents, Holders};
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
@@ -190,7 +190,7 @@ impl Check for Replicas {
             ("key_values", key_values),
         ]);
         counts.extend((self.admissions.count > 0).then(|| ("auth_comparisons".to_owned(), self.admissions.count)));
-        anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
+        anomalies.into_finding(&CHECK, counts, reasons)
     }
 }
 

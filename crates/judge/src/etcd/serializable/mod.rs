@@ -110,7 +110,7 @@ impl Check for Serializable {
         }
         let counts = evidence([(READS_JUDGED.name, self.judged), ("reads_compared", self.compared), (READS_STALE.name, self.stale)]);
         let remark = (self.stale > 0).then(|| format!("The stalest read missed a write that was {} old.", duration(self.stalest)));
-        Finding { reason: remark, ..self.anomalies.into_finding(&CHECK, counts, None) }
+        self.anomalies.into_finding(&CHECK, counts, None).or_remark(remark)
     }
 }
 

@@ -20,7 +20,7 @@ use rustc_hash::FxHashMap;
 
 use self::hold::{Ending, Hold, HoldChanges};
 use super::{anomaly, gaps};
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::{Anomaly, Finding};
@@ -187,7 +187,7 @@ impl Check for Holds {
             ("released", self.released),
             ("left_over", left as u64),
         ]);
-        self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
+        self.anomalies.into_finding(&CHECK, counts, reasons)
     }
 }
 

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{Audits, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
@@ -203,7 +203,7 @@ impl Check for Indexes {
             (INDEX_KEYS.name, self.index_keys),
             ("entries", self.entries),
         ]);
-        self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
+        self.anomalies.into_finding(&CHECK, counts, reasons)
     }
 }
 

@@ -9,7 +9,7 @@ use super::{
     ACKNOWLEDGED, ALTERED_ORDER, CANCELLATIONS_AMONG, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER,
     REFUSED_BUT_APPLIED, STORED_ORDERS, UNACKNOWLEDGED_LOST, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED, steps,
 };
-use crate::core::anomalies::{evidence, one_reason};
+use crate::core::anomalies::evidence;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::audits::{MemberSet, member_bit, member_names, members_in, stage_name};
@@ -112,7 +112,7 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
         evidence.insert(UNACKNOWLEDGED_LOST.name.to_owned(), counts.unacknowledged_lost);
     }
     evidence.append(&mut cancellations);
-    ledger.anomalies.into_finding(&CHECK, evidence, one_reason(&reasons))
+    ledger.anomalies.into_finding(&CHECK, evidence, reasons)
 }
 
 impl Ledger {

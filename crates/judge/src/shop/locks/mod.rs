@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use super::{anomaly, gaps};
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::evidence::Evidence;
@@ -230,8 +230,8 @@ impl Check for Locks {
             ("unfenced_writes", self.unfenced),
             (WRITES_AFTER_LOCK_WAS_LOST.name, self.after_loss),
         ]);
-        let finding = self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons));
+        let finding = self.anomalies.into_finding(&CHECK, counts, reasons);
         let remark = |first| format!("{} writes without a fence were applied after their lock was lost. {first}", self.after_loss);
-        Finding { reason: finding.reason.or(self.lost.map(remark)), ..finding }
+        finding.or_remark(self.lost.map(remark))
     }
 }

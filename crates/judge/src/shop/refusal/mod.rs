@@ -25,7 +25,7 @@ use rustc_hash::FxHashMap;
 use self::availability::Availability;
 use self::standstill::Standstills;
 use super::{anomaly, gaps};
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::evidence::Evidence;
@@ -255,7 +255,7 @@ impl Check for Refusal {
         ]);
         counts.extend(self.reasons.iter().map(|(name, count)| ((*name).to_owned(), *count)));
         let remark = (self.refused == 0).then(|| "No order was rejected as sold out.".to_owned());
-        let finding = self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons));
-        Finding { reason: finding.reason.or(remark), ..finding }
+        let finding = self.anomalies.into_finding(&CHECK, counts, reasons);
+        finding.or_remark(remark)
     }
 }

@@ -25,7 +25,7 @@ use rustc_hash::FxHashMap;
 use self::book::Book;
 use super::final_data::{FinalData, Holdings};
 use super::{Demand, NO_SINGLE_LOG, anomaly};
-use crate::core::anomalies::{Anomalies, evidence, one_reason};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::evidence::Evidence;
@@ -210,7 +210,7 @@ impl Check for Revenue {
             ("unknown_applied", unknown_applied),
             ("revisions", self.revisions),
         ]);
-        Finding { revenue, stock: hot_events(&events), ..anomalies.into_finding(&CHECK, counts, one_reason(&reasons)) }
+        Finding { revenue, stock: hot_events(&events), ..anomalies.into_finding(&CHECK, counts, reasons) }
     }
 }
 

@@ -133,6 +133,7 @@ fn merge(mut stored: Finding, mut of_buyers: Finding) -> Finding {
     Finding {
         verdict: stored.verdict.max(of_buyers.verdict),
         reason: stored.reason.or(of_buyers.reason),
+        grounds: stored.grounds.or(of_buyers.grounds),
         sales: of_buyers.sales.into_iter().chain(stored.sales).max_by_key(|sales| (sales.worst.is_some(), sales.sold > 0)),
         ..stored
     }

@@ -23,6 +23,7 @@ use ticketcd_history::event::LoadStopped;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
+use ticketcd_judge::core::grounds::Grounds;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
 use ticketcd_judge::explain::Explain as _;
 
@@ -137,7 +138,9 @@ impl fmt::Display for Statement<'_> {
             Self::Consequences { cause, checks } => write!(out, "More checks failed as a consequence of {cause} ({}).", checks.join(", ")),
             Self::Rollback(rollback) => out.write_str(&rollback.sentence()),
             Self::Inconclusive(findings) => {
-                let Some(finding) = findings.iter().max_by_key(|finding| finding.reason.as_ref().map(String::len)) else { return Ok(()) };
+                // The findings agree, so the one that adds the most to their shared cause speaks for all of them.
+                let detail = |finding: &Finding| finding.grounds.as_ref().map_or(0, Grounds::addition_count);
+                let Some(finding) = findings.iter().max_by_key(|finding| detail(finding)) else { return Ok(()) };
                 let names = list(findings.iter().map(|finding| format!("`{}`", finding.name)), "and");
                 match findings.len() {
                     1 => write!(out, "The check {names} is inconclusive.")?,
