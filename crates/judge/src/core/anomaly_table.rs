@@ -33,11 +33,17 @@ pub struct AnomalyRow {
     pub revision: Option<i64>,
     /// Who acts: `5`, `i2`, `etcd`.
     pub actor: String,
+    /// The buyer's number, if `actor` refers to a buyer by number and not by name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub buyer_number: Option<u32>,
     /// What the actor does: `buys 2, writes 46`.
     pub action: String,
     /// The state after the step: `46`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub state: String,
+    /// Whether the actor reads the table's state in this step, such as the stock or the owner of a seat.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_read: bool,
     /// What is wrong with the step: `should be 45`. Empty if nothing is.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub remark: String,

@@ -14,6 +14,7 @@ pub(crate) mod galloping;
 pub mod grounds;
 mod isolated_checks;
 pub mod key_space;
+pub mod phrase;
 pub(crate) mod reached;
 mod recorded_restore;
 mod recount;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::cause::{Cause, Standing};
 use crate::core::grounds::Grounds;
+use crate::core::phrase::Phrase;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// The key in a finding's `evidence` that marks a check that panicked.
@@ -236,7 +237,7 @@ impl AnomalyGroup {
     }
 
     /// The first, worst and last anomaly, which are the ones that a report shows.
-    pub(super) fn shown_mut(&mut self) -> [&mut Anomaly; 3] {
+    pub(crate) fn shown_mut(&mut self) -> [&mut Anomaly; 3] {
         [&mut self.first, &mut self.worst, &mut self.last]
     }
 }
@@ -246,6 +247,9 @@ impl AnomalyGroup {
 pub struct Anomaly {
     /// Sentences that explain it, in order, with tickets, orders, buyers, revisions, members and seconds.
     pub explanation: Vec<String>,
+    /// The sentences with which a check of the shop began the explanation. They are needed only to write the brief, so they are not stored.
+    #[serde(skip)]
+    pub phrases: Vec<Phrase>,
     /// In a sale, a shorter explanation that speaks of buyers and seats instead of keys and requests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub brief: Vec<String>,

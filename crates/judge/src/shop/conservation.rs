@@ -19,6 +19,7 @@ use super::stock::{Balance, Case, EventStock, Reservations, StockBook, StockChec
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
 use crate::core::evidence::Evidence;
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Anomaly;
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -120,16 +121,16 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
     // While there is still a surplus, a comparison with the total would not show that tickets went missing.
     let is_surplus_shrinking = 0 < now && now < before;
     let what = if is_surplus_shrinking {
-        format!("{name} has {unsold} and {sold} sold: the sum fell from {} to {accounted}", total.saturating_add(before))
+        name + format!(" has {unsold} and {sold} sold: the sum fell from {} to {accounted}", total.saturating_add(before))
     } else {
-        format!("{name} has {unsold} and {sold} sold: {accounted} instead of {total}{was}")
+        name + format!(" has {unsold} and {sold} sold: {accounted} instead of {total}{was}")
     };
     let conflict = ticket.last_conflict();
     // Some of the missing tickets are accounted for again, as when a sale is recorded late. Their loss has been reported already.
     if before < now && now < 0 && conflict.is_none_or(|conflict| conflict.erased.is_none()) {
         return None;
     }
-    let mut anomaly = case.anomaly(ticket, now.abs_diff(before), &what, conflict);
+    let mut anomaly = case.anomaly(ticket, now.abs_diff(before), what, conflict);
     if case.reserves {
         // Open reservations hide a surplus until they end, so this write need not be the one that caused it.
         return Some((&SURPLUS_TICKETS, anomaly));
@@ -182,8 +183,10 @@ fn judge_final_data(
         return None;
     }
     let kind = ticket.kind.to_text();
-    let what = format!("has {unsold} unsold and {sold} sold {kind} tickets of {}: {accounted} instead of {total}", event.name_in_words());
-    let anomaly = in_final_data(holdings, keys.ticket(event.id.to_text(), kind), accounted.abs_diff(total), &what);
+    let what = Phrase::from(format!("has {unsold} unsold and {sold} sold {kind} tickets of "))
+        + event.name_in_words()
+        + format!(": {accounted} instead of {total}");
+    let anomaly = in_final_data(holdings, keys.ticket(event.id.to_text(), kind), accounted.abs_diff(total), what);
     Some((if accounted < total { &VANISHED_TICKETS } else { &SURPLUS_TICKETS }, anomaly))
 }
 
@@ -201,8 +204,9 @@ fn judge_event(case: &Case<'_>) -> Option<(&'static AnomalyKind, Anomaly)> {
     let name = case.event.name_in_words();
     let current = case.event.current?;
     let left = case.event.owed()?;
-    let mut explanation = vec![case.sentence(&format!("the counter of {name} is {current}, but its tickets have {left} left"))];
-    explanation.extend(case.changed_tickets().flat_map(sales_in_words));
+    let mut explanation =
+        vec![case.sentence(Phrase::from("the counter of ") + name + format!(" is {current}, but its tickets have {left} left"))];
+    explanation.extend(case.changed_tickets().flat_map(sales_in_words).map(Phrase::from));
     let orders = case.changed_tickets().flat_map(TicketStock::last_sales).map(|sale| sale.order.to_text()).dedup().collect();
     let anomaly = super::anomaly(Some(case.revision.revision), &[case.keys.event(case.event.id.to_text())], orders, explanation);
     let table = Some(counter_table(case.changed_tickets().next(), case.revision.at, current, left));

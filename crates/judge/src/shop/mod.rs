@@ -1,5 +1,6 @@
 //! The checks of the shop's rules.
 
+mod actor;
 pub mod answers;
 pub mod changes;
 pub mod consequences;
@@ -25,6 +26,7 @@ mod stock;
 pub mod web;
 
 use crate::core::check::{Basis, CheckInfo, End};
+use crate::core::phrase::{Mention, Phrase};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Anomaly;
 use ticketcd_history::event::Event;
@@ -65,8 +67,20 @@ impl Demand {
 }
 
 /// An anomaly of severity 1.
-fn anomaly(revision: Option<Revision>, keys: &[Blob], orders: Vec<String>, explanation: Vec<String>) -> Anomaly {
-    Anomaly { explanation, severity: 1, revision, keys: keys.iter().map(Blob::to_text).collect(), orders, ..Anomaly::default() }
+fn anomaly(revision: Option<Revision>, keys: &[Blob], orders: Vec<String>, sentences: Vec<impl Into<Phrase>>) -> Anomaly {
+    let phrases: Vec<Phrase> = sentences.into_iter().map(Into::into).collect();
+    let explanation = phrases.iter().map(Phrase::to_string).collect();
+    Anomaly { explanation, phrases, severity: 1, revision, keys: keys.iter().map(Blob::to_text).collect(), orders, ..Anomaly::default() }
+}
+
+/// `event {id}`. A brief shows the event's name instead.
+fn event_by_id(id: &str) -> Phrase {
+    Phrase::mentioning(Mention::Event(id.to_owned()), format!("event {id}"))
+}
+
+/// `event {id} ‘{name}’`. A brief shows only the name.
+fn event_by_id_and_name(id: &str, name: &str) -> Phrase {
+    Phrase::mentioning(Mention::Event(id.to_owned()), format!("event {id} ‘{name}’"))
 }
 
 /// The wanted item of a short list. It is added if there is none.

@@ -14,6 +14,7 @@ use super::stock::{Case, Conflict, StockBook, StockCheck, StockRule, TicketStock
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
 use crate::core::evidence::Evidence;
+use crate::core::phrase::Phrase;
 use crate::core::verdict::{Anomaly, TicketSales};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -88,8 +89,10 @@ impl StockRule for NotOversold {
                 let sold = ticket.sold();
                 let Some(total) = ticket.total.filter(|total| sold > *total) else { continue };
                 let kind = ticket.kind.to_text();
-                let what = format!("has orders for {sold} {kind} tickets of {}, but only {total} exist", event.name_in_words());
-                found.push((&OVERSOLD, in_final_data(fullest, keys.ticket(event.id.to_text(), kind), sold.abs_diff(total), &what)));
+                let what = Phrase::from(format!("has orders for {sold} {kind} tickets of "))
+                    + event.name_in_words()
+                    + format!(", but only {total} exist");
+                found.push((&OVERSOLD, in_final_data(fullest, keys.ticket(event.id.to_text(), kind), sold.abs_diff(total), what)));
             }
         }
         found
@@ -209,15 +212,14 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Vec<(&'static AnomalyK
 
 fn describe(case: &Case<'_>, ticket: &TicketStock, wrong_by: i64, what: &str, conflict: Option<&Conflict>) -> Anomaly {
     let kind = ticket.kind.to_text();
-    let event = case.event.name_in_words();
-    let mut sales = ticket.last_sales().map(|sale| {
+    let sales = ticket.last_sales().map(|sale| {
         let (verb, quantity) = sale.effect();
         let noun = if quantity == 1 { "ticket" } else { "tickets" };
-        format!("order {} of user {} {verb} {quantity} {kind} {noun} of {event}", sale.order.to_text(), sale.user.to_text())
+        Phrase::from(format!("order {} of user {} {verb} {quantity} {kind} {noun} of ", sale.order.to_text(), sale.user.to_text()))
+            + case.event.name_in_words()
     });
-    let sales = sales.join(", ");
-    let cause = if sales.is_empty() { format!("{} was changed without a sale", case.name_of(ticket)) } else { sales };
-    let anomaly = case.anomaly(ticket, wrong_by.saturating_abs().unsigned_abs(), &format!("{cause}, {what}"), conflict);
+    let cause = sales.reduce(|earlier, next| earlier + ", " + next).unwrap_or_else(|| case.name_of(ticket) + " was changed without a sale");
+    let anomaly = case.anomaly(ticket, wrong_by.saturating_abs().unsigned_abs(), cause + ", " + what, conflict);
     if conflict.is_some() {
         // The conflict is the cause, and `conservation` already shows a table of it.
         return Anomaly { table: None, ..anomaly };

@@ -10,6 +10,9 @@ use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_history::web_shop::{ListedOrder, Offer, REQUESTS_PER_ORDER_MAX, SentAs, WebShopEvent, WebShopInfo};
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey};
 
+use super::event_by_id;
+use crate::core::phrase::Phrase;
+
 #[derive(Default)]
 pub(super) struct SaleTally {
     /// All false unless the buyers ordered from a web shop.
@@ -127,11 +130,11 @@ impl TicketType {
     }
 
     /// ` of event 17`, with the id that the shop receives.
-    pub(super) fn of_event(&self) -> String {
+    pub(super) fn of_event(&self) -> Phrase {
         match &self.offer.sent_as {
-            Some(sent) if sent.event.is_empty() => String::new(),
-            Some(sent) => format!(" of event {}", sent.event),
-            None => format!(" of ‘{}’", self.offer.event_name),
+            Some(sent) if sent.event.is_empty() => Phrase::default(),
+            Some(sent) => Phrase::from(" of ") + event_by_id(&sent.event),
+            None => format!(" of ‘{}’", self.offer.event_name).into(),
         }
     }
 
@@ -309,20 +312,21 @@ impl SaleTally {
     }
 
     /// `pink seat 12 of event 17`
-    pub(super) fn seat_in_words(&self, kind: usize, seat: u32) -> String {
+    pub(super) fn seat_in_words(&self, kind: usize, seat: u32) -> Phrase {
         let name = self.seat_names.get(seat as usize).map_or_else(|| seat.to_string(), Blob::to_text);
-        format!("{}seat {name}{}", self.types[kind].adjective(), self.types[kind].of_event())
+        Phrase::from(format!("{}seat {name}", self.types[kind].adjective())) + self.types[kind].of_event()
     }
 
     /// `2 pink + 1 green tickets of event 17`
-    pub(super) fn in_words(&self, tickets: impl IntoIterator<Item = (usize, i64)>) -> String {
-        let of_event = |(event, lines): (String, Vec<(usize, i64)>)| {
+    pub(super) fn in_words(&self, tickets: impl IntoIterator<Item = (usize, i64)>) -> Phrase {
+        let of_event = |(event, lines): (Phrase, Vec<(usize, i64)>)| {
             let noun = if matches!(lines[..], [(_, 1)]) { "ticket" } else { "tickets" };
             let lines = lines.iter().map(|(kind, quantity)| format!("{quantity} {}", self.types[*kind].adjective())).join("+ ");
-            format!("{lines}{noun}{event}")
+            Phrase::from(lines) + noun + event
         };
         let by_event = tickets.into_iter().chunk_by(|(kind, _)| self.types[*kind].of_event());
-        by_event.into_iter().map(|(event, lines)| of_event((event, lines.collect()))).join(" and ")
+        let phrases = by_event.into_iter().map(|(event, lines)| of_event((event, lines.collect())));
+        phrases.reduce(|earlier, next| earlier + " and " + next).unwrap_or_default()
     }
 }
 

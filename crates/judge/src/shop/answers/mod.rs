@@ -24,6 +24,7 @@ use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::evidence::Evidence;
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Finding;
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -147,7 +148,7 @@ impl Answers {
     fn report(&mut self, kind: &'static AnomalyKind, order: &Order, what: Option<String>) {
         let Some(what) = what else { return };
         let (id, tickets) = (self.sale.known_as(order), self.sale.in_words(order.tickets()));
-        let sentence = format!("At {:.3} s, order {id} for {tickets} {what}.", seconds(order.at));
+        let sentence = Phrase::from(format!("At {:.3} s, order {id} for ", seconds(order.at))) + tickets + format!(" {what}.");
         self.anomalies.add(kind, order.at, anomaly(None, &[], vec![self.sale.id(order.key)], vec![sentence]));
     }
 }

@@ -10,6 +10,7 @@ use super::SEAT_CONFIRMED_TWICE;
 use super::clocks::Clocks;
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable};
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
 use crate::shop::sale::{Order, SaleTally};
@@ -75,8 +76,11 @@ impl ConfirmedSeats {
             let [earlier, later] =
                 [first.order, second.order].map(|order| self.names.get(&order).cloned().unwrap_or_else(|| sale.id(order)));
             let explanation = vec![
-                format!("At {:.3} s, order {later} was confirmed with {}.", seconds(second.at), sale.seat_in_words(*kind, *seat)),
-                format!("Order {earlier} had been confirmed with that seat at {:.3} s, and had not been cancelled.", seconds(first.at)),
+                Phrase::from(format!("At {:.3} s, order {later} was confirmed with ", seconds(second.at)))
+                    + sale.seat_in_words(*kind, *seat)
+                    + ".",
+                format!("Order {earlier} had been confirmed with that seat at {:.3} s, and had not been cancelled.", seconds(first.at))
+                    .into(),
             ];
             let orders = vec![sale.id(first.order), sale.id(second.order)];
             // The owner of a web shop needs the orders' ids, which a table leaves out.
@@ -97,6 +101,7 @@ fn table(seat: u32, first: Confirmation, second: Confirmation) -> AnomalyTable {
     let row = |Confirmation { order, at }, remark: &str| AnomalyRow {
         at_seconds: Some(seconds(at)),
         actor: count(order.buyer.into()),
+        buyer_number: Some(order.buyer),
         action: format!("gets a confirmation for seat {}", count(seat.into())),
         remark: remark.to_owned(),
         ..AnomalyRow::default()

@@ -19,10 +19,11 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use self::hold::{Ending, Hold, HoldChanges};
-use super::{anomaly, gaps};
+use super::{anomaly, event_by_id, gaps};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::phrase::Phrase;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::Purpose;
@@ -199,6 +200,8 @@ fn takes_stock(change: &ShopChange) -> bool {
 
 fn describe(keys: &Keyspace, order: &Blob, hold: &Hold, revision: Revision, at: Nanos, explanation: &str) -> Anomaly {
     let (order, event, user) = (order.to_text(), hold.event.to_text(), &hold.user);
-    let sentence = format!("At revision {revision} ({:.3} s), order {order} of user {user} for event {event}: {explanation}.", seconds(at));
+    let sentence = Phrase::from(format!("At revision {revision} ({:.3} s), order {order} of user {user} for ", seconds(at)))
+        + event_by_id(&event)
+        + format!(": {explanation}.");
     anomaly(Some(revision), &[keys.hold(&event, &order)], vec![order], vec![sentence])
 }

@@ -20,7 +20,9 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{Audits, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::evidence::Evidence;
+use crate::core::phrase::Phrase;
 use crate::core::verdict::{Anomaly, Finding};
+use crate::shop::{event_by_id, event_by_id_and_name};
 use ticketcd_history::audit::{AuditClosed, AuditPage, AuditStage};
 use ticketcd_history::event::Event;
 use ticketcd_history::names::CheckName;
@@ -134,7 +136,7 @@ impl Indexes {
     /// Judges an event that an index lists.
     fn judge_entry(&mut self, audited: &AuditClosed, key: &Blob, id: &str, record: Option<&EventRecord>) {
         let Some(record) = record else {
-            return self.add(&DANGLING_ENTRY, audited, key, format!("lists event {id}, which does not exist"));
+            return self.add(&DANGLING_ENTRY, audited, key, Phrase::from("lists ") + event_by_id(id) + ", which does not exist");
         };
         let is_right = match self.keys.parse(key.as_bytes()) {
             Some(ShopKey::SearchType(kind)) => record.kind == kind,
@@ -145,7 +147,8 @@ impl Indexes {
         if !is_right {
             let EventRecord { name, kind, location, .. } = record;
             let article = if kind.to_lowercase().starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
-            self.add(&WRONG_ENTRY, audited, key, format!("lists event {id}, which is ‘{name}’, {article} {kind} in {location}"));
+            let what = Phrase::from("lists ") + event_by_id(id) + format!(", which is ‘{name}’, {article} {kind} in {location}");
+            self.add(&WRONG_ENTRY, audited, key, what);
         }
     }
 
@@ -159,14 +162,16 @@ impl Indexes {
         for key in wanted {
             let is_listed = indexes.get(&key).is_some_and(|ids| ids.iter().any(|listed| listed == id));
             if !is_listed {
-                self.add(&MISSING_ENTRY, audited, &key, format!("does not list event {id} ‘{}’, which belongs there", record.name));
+                let what = Phrase::from("does not list ") + event_by_id_and_name(id, &record.name) + ", which belongs there";
+                self.add(&MISSING_ENTRY, audited, &key, what);
             }
         }
     }
 
-    fn add(&mut self, kind: &'static AnomalyKind, audited: &AuditClosed, key: &Blob, what: String) {
+    fn add(&mut self, kind: &'static AnomalyKind, audited: &AuditClosed, key: &Blob, what: Phrase) {
         let AuditClosed { stage, member, at, .. } = *audited;
-        let sentence = format!("At {}, {} ({:.3} s), {} {what}.", member.name(), stage_name(stage), seconds(at), key.to_text());
+        let sentence =
+            Phrase::from(format!("At {}, {} ({:.3} s), {} ", member.name(), stage_name(stage), seconds(at), key.to_text())) + what + ".";
         let anomaly = super::anomaly(None, std::slice::from_ref(key), Vec::new(), vec![sentence]);
         self.anomalies.add(kind, at, Anomaly { members: vec![member.name()], ..anomaly });
     }

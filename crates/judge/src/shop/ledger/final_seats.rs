@@ -7,9 +7,10 @@ use ticketcd_history::Blob;
 
 use super::seats::{in_words, seats_of};
 use super::{BLOCKED_SEAT, Ledger, Occurrence, WRONG_SEATS};
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Anomaly;
-use crate::shop::anomaly;
 use crate::shop::final_data::{Entry, Holdings};
+use crate::shop::{anomaly, event_by_id};
 
 impl Ledger {
     pub(super) fn judge_final_seats(&mut self, members: &[Holdings]) {
@@ -41,8 +42,10 @@ impl Ledger {
             let kind = kind.to_text();
             let why = if cancelled[&first.member].binary_search(order).is_ok() { "was cancelled" } else { "is not stored with that seat" };
             let explanation = vec![
-                format!("In the end, {kind} seat {seat} of event {event} is taken on {}, so nobody can buy it there.", members.join(", ")),
-                format!("Its key names order {order}, which {why}."),
+                Phrase::from(format!("In the end, {kind} seat {seat} of "))
+                    + event_by_id(&event)
+                    + format!(" is taken on {}, so nobody can buy it there.", members.join(", ")),
+                format!("Its key names order {order}, which {why}.").into(),
             ];
             let anomaly = anomaly(Some(first.revision), &[self.keys.seat(event, &kind, seat)], vec![order.clone()], explanation);
             self.anomalies.add(&BLOCKED_SEAT, first.at, Anomaly { members, ..anomaly });

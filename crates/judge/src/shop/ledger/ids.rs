@@ -5,6 +5,8 @@ use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{OrderId, OrderKey};
 use ticketcd_model::records::Purchase;
 
+use crate::shop::actor::Actor;
+
 /// ticketcd's buyers put the key of an order in its id. A user's program chooses its own ids, so they are numbered as they appear.
 #[derive(Default)]
 pub(super) struct OrderIds {
@@ -56,7 +58,11 @@ impl OrderIds {
     }
 
     /// Who placed an order, for a table.
-    pub(super) fn actor(&self, key: OrderKey) -> String {
-        if self.are_of_program { "the program".to_owned() } else { format!("buyer {}", key.buyer) }
+    pub(super) fn actor(&self, key: OrderKey) -> Actor {
+        if self.are_of_program {
+            Actor::other("the program")
+        } else {
+            Actor { label: format!("buyer {}", key.buyer), buyer_number: Some(key.buyer) }
+        }
     }
 }

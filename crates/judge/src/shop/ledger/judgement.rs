@@ -14,8 +14,10 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::audits::{MemberSet, member_bit, member_names, members_in, stage_name};
 use crate::core::check::End;
+use crate::core::phrase::Phrase;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::shop::{NO_SINGLE_LOG, anomaly};
+use crate::shop::actor::Actor;
+use crate::shop::{NO_SINGLE_LOG, anomaly, event_by_id};
 use ticketcd_history::annotation::NO_REVISION;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::{OrderId, OrderKey, Revision, seconds};
@@ -227,8 +229,9 @@ impl Ledger {
         let id = self.ids.id(key);
         let user = self.users.name(order.user);
         let event = self.events.name(order.event);
-        let of_user_and_event = if knows_user_and_event { format!(" of user {user} for event {event}") } else { String::new() };
-        let sentence = format!("Order {id}{of_user_and_event}: {}.", violation.explanation);
+        let of_user_and_event =
+            if knows_user_and_event { Phrase::from(format!(" of user {user} for ")) + event_by_id(&event) } else { Phrase::default() };
+        let sentence = Phrase::from(format!("Order {id}")) + of_user_and_event + format!(": {}.", violation.explanation);
         let purchase_key = if knows_user_and_event { Some(self.keys.purchase(&user, &event)) } else { None };
         let revision = if violation.revision == NO_REVISION { None } else { Some(violation.revision) };
         let anomaly = anomaly(revision, purchase_key.as_slice(), vec![id], vec![sentence]);
@@ -318,7 +321,7 @@ impl Order {
 }
 
 /// The table that shows step by step what happened to a lost order, or to one that was rejected but written. Other violations get no table.
-fn table_of_steps(buyer: &str, order: &Order, violation: &Violation, members: &[String]) -> Option<AnomalyTable> {
+fn table_of_steps(buyer: &Actor, order: &Order, violation: &Violation, members: &[String]) -> Option<AnomalyTable> {
     if *violation.kind == REFUSED_BUT_APPLIED {
         return Some(steps::rejected_but_written(buyer, order));
     }

@@ -41,13 +41,14 @@ use self::order::{Acknowledgement, Names, ReplicaSet, content, content_of};
 use self::orders::Orders;
 use self::seats::SeatRecords;
 use super::final_data::FinalData;
-use super::{Demand, anomaly};
+use super::{Demand, anomaly, event_by_id};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::evidence::Evidence;
+use crate::core::phrase::Phrase;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::replay::{self, ShopChange};
@@ -407,18 +408,24 @@ impl Ledger {
         if is_in_its_key && order.content == content_of(purchase, 1) && self.cancels_what_it_should(key, cancelled, purchase) {
             return;
         }
-        let mut ordered = format!("it was placed for {}", self.baskets.get(&order.content).map_or("other tickets", String::as_str));
+        let mut ordered = Phrase::from("it was placed for ") + self.baskets.get(&order.content).map_or("other tickets", String::as_str);
         if !is_in_its_key {
-            ordered += &format!(" of event {}, by user {}", self.events.name(order.event), self.users.name(order.user));
+            ordered = ordered + " of " + event_by_id(&self.events.name(order.event)) + format!(", by user {}", self.users.name(order.user));
         }
         let place = audit.map_or("in the log".to_owned(), |(stage, member)| format!("at {}, {}", member.name(), stage_name(stage)));
         let what = purchase.cancels.as_ref().map_or("a purchase of".to_owned(), |order| format!("the cancellation of {order} giving back"));
         let lines = purchase.tickets.iter().map(|line| format!("{} {}", line.quantity, line.kind)).join(" + ");
-        let explanation = format!("{ordered}; {place}, at revision {revision}, it is {what} {lines}, which differs from the order");
+        let explanation = ordered + format!("; {place}, at revision {revision}, it is {what} {lines}, which differs from the order");
         self.report(&ALTERED_ORDER, occurrence, Some(revision), explanation);
     }
 
-    fn report(&mut self, kind: &'static AnomalyKind, occurrence: &Occurrence<'_>, revision: Option<Revision>, explanation: String) {
+    fn report(
+        &mut self,
+        kind: &'static AnomalyKind,
+        occurrence: &Occurrence<'_>,
+        revision: Option<Revision>,
+        explanation: impl Into<Phrase>,
+    ) {
         self.report_with(kind, occurrence, revision, explanation, None);
     }
 
@@ -427,7 +434,7 @@ impl Ledger {
         kind: &'static AnomalyKind,
         occurrence: &Occurrence<'_>,
         revision: Option<Revision>,
-        explanation: String,
+        explanation: impl Into<Phrase>,
         table: Option<AnomalyTable>,
     ) {
         self.reported += 1;
@@ -435,7 +442,7 @@ impl Ledger {
             let order = self.ids.id(occurrence.key);
             let user = String::from_utf8_lossy(occurrence.user);
             let event = String::from_utf8_lossy(occurrence.event);
-            let sentence = format!("Order {order} of user {user} for event {event}: {explanation}.");
+            let sentence = Phrase::from(format!("Order {order} of user {user} for ")) + event_by_id(&event) + ": " + explanation + ".";
             let anomaly = anomaly(revision, &[self.keys.purchase(user, event)], vec![order], vec![sentence]);
             self.anomalies.add(kind, self.now, Anomaly { table, ..anomaly });
         }

@@ -2,12 +2,12 @@
 
 use super::order::{Acknowledgement, Order};
 use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
+use crate::shop::actor::Actor;
 use ticketcd_history::{Nanos, Revision, seconds};
 
 /// The order was written at revision `first`, and again at revision `again`.
-pub(super) fn written_twice(buyer: &str, first: Revision, again: Revision, at: Nanos) -> AnomalyTable {
-    let second =
-        AnomalyRow { at_seconds: Some(seconds(at)), ..step(buyer.to_owned(), again, "writes the same order again", "2", "should be 1") };
+pub(super) fn written_twice(buyer: &Actor, first: Revision, again: Revision, at: Nanos) -> AnomalyTable {
+    let second = AnomalyRow { at_seconds: Some(seconds(at)), ..step(buyer, again, "writes the same order again", "2", "should be 1") };
     table(
         "This order was written twice, so its buyer was charged twice.",
         (first < again).then(|| written(buyer, first)).into_iter().chain([second]).collect(),
@@ -15,42 +15,42 @@ pub(super) fn written_twice(buyer: &str, first: Revision, again: Revision, at: N
 }
 
 /// The order was written at revision `since`, and revision `removed` wrote its key without it.
-pub(super) fn overwritten(buyer: &str, since: Revision, removed: Revision, at: Nanos) -> AnomalyTable {
-    let removal = step("a client".to_owned(), removed, "writes the user's purchases without it", "0", "should be 1");
+pub(super) fn overwritten(buyer: &Actor, since: Revision, removed: Revision, at: Nanos) -> AnomalyTable {
+    let removal = step(&Actor::other("a client"), removed, "writes the user's purchases without it", "0", "should be 1");
     let rows = vec![written(buyer, since), AnomalyRow { at_seconds: Some(seconds(at)), ..removal }];
     table("An order was written, and a later write removed it.", rows)
 }
 
 /// The buyer was told that the order was sold, or the log has it, but it is missing where `finding` says.
-pub(super) fn missing(buyer: &str, order: &Order, finding: &str) -> AnomalyTable {
+pub(super) fn missing(buyer: &Actor, order: &Order, finding: &str) -> AnomalyTable {
     let (first, was) = match order.acknowledgement {
         Acknowledgement::Sold => (told(buyer, order, order.acknowledged_revision, "gets a confirmation"), "confirmed to its buyer"),
         _ => (written(buyer, order.log_revision), "written"),
     };
-    table(&format!("An order that had been {was} is missing."), vec![first, step("etcd".to_owned(), 0, finding, "0", "should be 1")])
+    table(&format!("An order that had been {was} is missing."), vec![first, step(&Actor::other("etcd"), 0, finding, "0", "should be 1")])
 }
 
 /// The buyer was told that the order was rejected, but etcd has it.
-pub(super) fn rejected_but_written(buyer: &str, order: &Order) -> AnomalyTable {
-    let found = step("etcd".to_owned(), order.log_revision, "has the order", "1", "should be 0");
+pub(super) fn rejected_but_written(buyer: &Actor, order: &Order) -> AnomalyTable {
+    let found = step(&Actor::other("etcd"), order.log_revision, "has the order", "1", "should be 0");
     table(
         "An order was written, although its buyer was told otherwise.",
         vec![told(buyer, order, 0, "is told that the order was rejected"), found],
     )
 }
 
-fn told(buyer: &str, order: &Order, revision: Revision, action: &str) -> AnomalyRow {
-    AnomalyRow { at_seconds: Some(seconds(order.at)), ..step(buyer.to_owned(), revision, action, "", "") }
+fn told(buyer: &Actor, order: &Order, revision: Revision, action: &str) -> AnomalyRow {
+    AnomalyRow { at_seconds: Some(seconds(order.at)), ..step(buyer, revision, action, "", "") }
 }
 
-fn written(buyer: &str, revision: Revision) -> AnomalyRow {
-    step(buyer.to_owned(), revision, "writes the order", "1", "")
+fn written(buyer: &Actor, revision: Revision) -> AnomalyRow {
+    step(buyer, revision, "writes the order", "1", "")
 }
 
 /// A revision of 0 is not known.
-fn step(actor: String, revision: Revision, action: &str, copies: &str, remark: &str) -> AnomalyRow {
+fn step(actor: &Actor, revision: Revision, action: &str, copies: &str, remark: &str) -> AnomalyRow {
     let [action, state, remark] = [action, copies, remark].map(str::to_owned);
-    AnomalyRow { at_seconds: None, revision: (revision != 0).then_some(revision), actor, action, state, remark }
+    AnomalyRow { revision: (revision != 0).then_some(revision), state, remark, ..actor.row(action) }
 }
 
 fn table(caption: &str, rows: Vec<AnomalyRow>) -> AnomalyTable {

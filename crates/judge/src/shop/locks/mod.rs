@@ -17,11 +17,12 @@ use std::collections::BTreeSet;
 
 use rustc_hash::FxHashMap;
 
-use super::{anomaly, gaps};
+use super::{anomaly, event_by_id, gaps};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::evidence::Evidence;
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Finding;
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::Purpose;
@@ -179,10 +180,12 @@ impl Locks {
         let id = OrderId { run: self.run_tag.clone(), key: written.order }.to_string();
         let (lock, event) = (written.lock.to_text(), written.event.to_text());
         if written.is_fenced {
-            let condition = format!("{lock} still held the lock of event {event}");
+            let condition = Phrase::from(format!("{lock} still held the lock of ")) + event_by_id(&event);
             let explanation = vec![
-                format!("Order {id} was written at revision {revision} on the condition that {condition}, but {instead}."),
-                format!("It was acknowledged at {:.3} s: two clients were in the critical section at once.", seconds(written.at)),
+                Phrase::from(format!("Order {id} was written at revision {revision} on the condition that "))
+                    + condition
+                    + format!(", but {instead}."),
+                format!("It was acknowledged at {:.3} s: two clients were in the critical section at once.", seconds(written.at)).into(),
             ];
             let anomaly = anomaly(Some(revision), std::slice::from_ref(&written.lock), vec![id], explanation);
             self.anomalies.add(&FENCE_PASSED, written.at, anomaly);

@@ -24,11 +24,12 @@ use rustc_hash::FxHashMap;
 
 use self::availability::Availability;
 use self::standstill::Standstills;
-use super::{anomaly, gaps};
+use super::{anomaly, event_by_id, event_by_id_and_name, gaps};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::evidence::Evidence;
+use crate::core::phrase::Phrase;
 use crate::core::reached::Reached;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::replay::{self, ShopChange};
@@ -184,18 +185,21 @@ impl Refusal {
         let id = OrderId { run: self.run_tag.clone(), key: placed.order }.to_string();
         let (user, event, kind) = (placed.user.to_text(), placed.event.to_text(), kind.to_text());
         let ordered = placed.items.iter().map(|(kind, quantity)| format!("{quantity} {}", kind.to_text())).join(" + ");
-        let title = self.titles.get(&placed.event).map(|title| format!(" ‘{title}’")).unwrap_or_default();
+        let event_in_words = match self.titles.get(&placed.event) {
+            Some(title) => event_by_id_and_name(&event, title),
+            None => event_by_id(&event),
+        };
         let explanation = vec![
-            format!(
-                "Order {id} of user {user} for tickets ({ordered}) to event {event}{title} was rejected as sold out at {:.3} s.",
-                seconds(done)
-            ),
+            Phrase::from(format!("Order {id} of user {user} for tickets ({ordered}) to "))
+                + event_in_words
+                + format!(" was rejected as sold out at {:.3} s.", seconds(done)),
             format!(
                 "It was placed at {:.3} s, when some client had already received revision {from}; when it was rejected, the highest \
                  revision that any client had received was {until}. At every revision from the first to the second, enough tickets of \
                  each type were left, and never fewer than {available} {kind}.",
                 seconds(placed.sent),
-            ),
+            )
+            .into(),
         ];
         let keys: Vec<Blob> = placed.items.iter().map(|(kind, _)| self.keys.ticket(&event, kind.to_text())).collect();
         let anomaly = Anomaly { severity: available.unsigned_abs(), ..anomaly(Some(until), &keys, vec![id], explanation) };

@@ -2,7 +2,8 @@
 //!
 //! The checks of etcd know nothing about the shop, so they explain an anomaly with keys, values and requests. This module takes a second
 //! look at the history once the anomalies are known, and adds a `brief` to the first one of each kind. Where members differ, it also adds a
-//! table of what each of them has. It changes no verdict and no count.
+//! table of what each of them has. If the buyers are people, it shows their names in briefs and tables. It changes no verdict and no
+//! count.
 
 #[cfg(test)]
 mod tests;
@@ -20,10 +21,11 @@ use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
 use ticketcd_model::Keyspace;
 
-use self::words::{Words, buyer};
+use self::words::Words;
 use super::ledger::UNREADABLE_VALUE;
 use crate::checks::{check_infos, is_of_shop};
-use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable};
+use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
+use crate::core::phrase::{Mention, Phrase};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding};
 use crate::etcd::{divergence, replicas};
 
@@ -50,12 +52,13 @@ struct Content {
 }
 
 impl Retelling {
-    /// `None` if nothing was found, or if the run was not a sale with ticketcd's keys and order ids.
-    pub fn new(info: &RunInfo, findings: &[Finding]) -> Option<Self> {
+    /// `None` if nothing was found, or if the run was not a sale with ticketcd's keys and order ids. Buyers who are not in
+    /// `buyer_names` keep their numbers.
+    pub fn new(info: &RunInfo, findings: &[Finding], buyer_names: BTreeMap<u32, String>) -> Option<Self> {
         let firsts = |check| findings.iter().filter(move |finding| finding.is(check)).flat_map(|finding| &finding.anomalies);
         let is_sale = info.workload == WorkloadKind::Shop && info.sources().has_order_ids;
         (is_sale && findings.iter().any(|finding| !finding.anomalies.is_empty())).then(|| Self {
-            words: Words::new(Keyspace::new(info.prefix.as_str())),
+            words: Words::new(Keyspace::new(info.prefix.as_str()), buyer_names),
             collectors: FxHashMap::default(),
             contents: firsts(&divergence::CHECK).filter_map(|group| Some((group.first.revision?, Vec::new()))).collect(),
             values: firsts(&replicas::CHECK).filter_map(|group| Some((group.first.keys.first()?.as_str().into(), [].into()))).collect(),
@@ -105,7 +108,7 @@ impl Retelling {
                     if is_divergence { self.table_of_revision(&first) } else { self.table_of_key(&first).filter(|_| !is_of_shop) };
                 first.brief = match &first.table {
                     Some(table) => vec![table.caption.clone()],
-                    None if is_of_shop => self.with_event_names(&first),
+                    None if is_of_shop => self.with_names(&first),
                     None => self.circumstances(&first).map(|sentence| meaning.into_iter().chain([sentence]).collect()).unwrap_or_default(),
                 };
                 // The worst case is shown only if it differs from the first.
@@ -114,6 +117,24 @@ impl Retelling {
                 }
                 group.first = first;
             }
+            for anomaly in finding.anomalies.iter_mut().flat_map(AnomalyGroup::shown_mut) {
+                if let Some(table) = &mut anomaly.table {
+                    self.name_buyers(table);
+                }
+            }
+        }
+    }
+
+    fn name_buyers(&self, table: &mut AnomalyTable) {
+        let shows_owner = matches!(table.state_heading, StateHeading::OwnerOfSeat(_));
+        for row in &mut table.rows {
+            let Some(name) = row.buyer_number.and_then(|number| self.words.name(&Mention::Buyer(number))) else { continue };
+            // A buyer who does not just look at the seat buys it, and becomes its owner.
+            if shows_owner && !row.is_read {
+                row.state.clone_from(&name);
+            }
+            row.actor = name;
+            row.buyer_number = None;
         }
     }
 
@@ -157,7 +178,7 @@ impl Retelling {
 
     /// When and where an anomaly of etcd happened, and to whom. `None` if it has nothing to do with the shop.
     fn circumstances(&self, anomaly: &Anomaly) -> Option<String> {
-        let orders = anomaly.orders.iter().map(|order| format!("an order of {}", buyer(order)));
+        let orders = anomaly.orders.iter().map(|order| format!("an order of {}", self.words.buyer(order)));
         let mut subjects = orders.chain(anomaly.keys.iter().filter_map(|key| self.words.key(key))).unique().collect_vec();
         if subjects.len() > SUBJECTS_MAX + 1 {
             let more = subjects.split_off(SUBJECTS_MAX).len();
@@ -169,9 +190,15 @@ impl Retelling {
             .then(|| format!("It was first seen{when}{place}, and concerned {}. --verbose shows the details.", words::list(&subjects)))
     }
 
-    /// A shop's check already speaks of orders and tickets, but it knows an event by its id. Empty if that changes nothing.
-    fn with_event_names(&self, anomaly: &Anomaly) -> Vec<String> {
-        let named = anomaly.explanation.iter().map(|sentence| self.words.with_event_names(sentence)).collect_vec();
-        if named == anomaly.explanation { Vec::new() } else { named }
+    /// A shop's check already speaks of orders and tickets, but it knows an event by its id. Empty if the anomaly mentions no event that
+    /// has a better name, because its explanation is then just as easy to read.
+    fn with_names(&self, anomaly: &Anomaly) -> Vec<String> {
+        let is_named_event = |mention: &Mention| matches!(mention, Mention::Event(_)) && self.words.name(mention).is_some();
+        if !anomaly.phrases.iter().flat_map(Phrase::mentions).any(is_named_event) {
+            return Vec::new();
+        }
+        let named = anomaly.phrases.iter().map(|phrase| phrase.with_names(|mention| self.words.name(mention)));
+        let added_later = anomaly.explanation.iter().skip(anomaly.phrases.len()).cloned();
+        named.chain(added_later).collect()
     }
 }

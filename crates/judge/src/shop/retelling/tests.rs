@@ -3,6 +3,7 @@ use ticketcd_history::run_info::StockLayout;
 use super::*;
 use crate::checks::standard_checks;
 use crate::core::engine::Judge;
+use crate::shop::{anomaly, event_by_id, event_by_id_and_name};
 use crate::testing::RequestOutcome::Responded;
 use crate::testing::{Record, Shape, Simulation};
 
@@ -19,11 +20,19 @@ fn sale() -> (Record, Revision) {
     (shop.finish(), revision)
 }
 
+fn names(names: &[(u32, &str)]) -> BTreeMap<u32, String> {
+    names.iter().map(|(number, name)| (*number, (*name).to_owned())).collect()
+}
+
 fn retold(record: &Record) -> Vec<Finding> {
+    retold_with(record, BTreeMap::new())
+}
+
+fn retold_with(record: &Record, buyer_names: BTreeMap<u32, String>) -> Vec<Finding> {
     let mut judge = Judge::new(&record.info, standard_checks(&record.info));
     record.events.iter().for_each(|event| judge.observe(event));
     let mut findings = judge.finish(None).findings;
-    let mut retelling = Retelling::new(&record.info, &findings).unwrap();
+    let mut retelling = Retelling::new(&record.info, &findings, buyer_names).unwrap();
     record.events.iter().for_each(|event| retelling.observe(event));
     retelling.finish(&mut findings);
     findings
@@ -98,10 +107,72 @@ fn another_anomaly_of_etcd_names_its_buyer_and_seats_and_keeps_its_keys_in_the_e
 
 #[test]
 fn an_event_is_called_by_its_name() {
-    let (id, keys) = ("0b9a3c1e-7f52-4d0a-9c11-5e2f8a6d4b37", Keyspace::new("shop/"));
+    let id = "0b9a3c1e-7f52-4d0a-9c11-5e2f8a6d4b37";
+    let keys = Keyspace::new("shop/");
     let value = r#"{"name":"Rock","description":"","location":"","type":"","date":"","total_quantity":1,"current_quantity":1}"#.into();
-    let mut words = Words::new(keys.clone());
+    let mut words = Words::new(keys.clone(), names(&[(1, "Ann")]));
     words.learn(&ticketcd_history::request::KeyValue { key: keys.event(id), value, ..Default::default() });
-    let sentence = format!("For event {id}, event {id} ‘Rock’ and shop/event:{id}.");
-    assert_eq!(words.with_event_names(&sentence), "For ‘Rock’, ‘Rock’ and ‘Rock’.");
+    let retelling = Retelling { words, collectors: FxHashMap::default(), contents: BTreeMap::new(), values: FxHashMap::default() };
+    let buyer = |number| Phrase::mentioning(Mention::Buyer(number), format!("buyer {number}"));
+
+    let events = Phrase::from("For ") + event_by_id(id) + ", " + event_by_id_and_name(id, "Rock") + " and " + event_by_id("e1") + ".";
+    let mut named = anomaly(None, &[], Vec::new(), vec![events, buyer(1) + " saw " + buyer(12) + "."]);
+    named.explanation.push("It was found on m1.".to_owned());
+    assert_eq!(named.explanation[0], format!("For event {id}, event {id} ‘Rock’ and event e1."));
+    assert_eq!(retelling.with_names(&named), ["For ‘Rock’, ‘Rock’ and event e1.", "Ann saw buyer 12.", "It was found on m1."]);
+
+    let short_id = anomaly(None, &[], Vec::new(), vec![event_by_id("e1")]);
+    assert!(retelling.with_names(&short_id).is_empty());
+}
+
+#[test]
+fn a_divergence_has_the_names_that_are_known() {
+    let (mut record, revision) = sale();
+    swap_purchases(&mut record, revision);
+    let findings = retold_with(&record, names(&[(1, "Ann")]));
+    assert_eq!(rows(first(&findings, "divergence")), ["m1: buyer 2 buys seat 5", "m2, m3: Ann buys seats 2 and 3"]);
+}
+
+/// The actor and the state of each row, after the buyers have got their names. A name may look like another buyer's number.
+fn named_cells(record: &Record, check: &str) -> Vec<String> {
+    let findings = retold_with(record, names(&[(1, "2"), (2, "Ann")]));
+    let table = first(&findings, check).table.as_ref().unwrap();
+    table.rows.iter().map(|row| format!("{}: {}", row.actor, row.state)).collect()
+}
+
+#[test]
+fn the_owners_of_a_seat_get_their_names() {
+    let shape = Shape { events: 1, kinds: vec!["pink".to_owned()], stock: 6, layout: StockLayout::Seated, ..Shape::default() };
+    let mut shop = Simulation::new(&shape);
+    shop.open_halls("e1");
+    let baskets = [1, 2].map(|buyer| shop.read_seats(buyer, &format!("u{buyer}"), "e1", &[("pink", 3)]));
+    for basket in baskets {
+        shop.commit(basket, false, Responded);
+    }
+    assert_eq!(named_cells(&shop.finish(), "oversell"), ["2: nobody", "Ann: nobody", "2: 2", "Ann: Ann"]);
+}
+
+#[test]
+fn a_stock_is_not_taken_for_a_buyer() {
+    let mut shop = Simulation::new(&Shape { events: 1, kinds: vec!["pink".to_owned()], stock: 2, ..Shape::default() });
+    let baskets = [1, 2].map(|buyer| shop.read(buyer, &format!("u{buyer}"), "e1", &[("pink", 1)]).unwrap());
+    for basket in baskets {
+        shop.commit(basket, false, Responded);
+    }
+    assert_eq!(named_cells(&shop.finish(), "conservation"), ["2: 2", "Ann: 2", "2: 1", "Ann: 1"]);
+}
+
+#[test]
+fn every_check_of_an_oversold_sale_knows_where_it_mentions_the_event() {
+    let mut shop = Simulation::new(&Shape { events: 1, kinds: vec!["pink".to_owned()], stock: 3, ..Shape::default() });
+    let baskets = [1, 2].map(|buyer| shop.read(buyer, &format!("u{buyer}"), "e1", &[("pink", 2)]).unwrap());
+    for basket in baskets {
+        shop.commit(basket, false, Responded);
+    }
+    let findings = retold(&shop.finish());
+    for check in ["oversell", "conservation", "answers", "revenue"] {
+        let phrases = &first(&findings, check).phrases;
+        let text = phrases.iter().map(|phrase| phrase.with_names(|_| Some("NAME".to_owned()))).join(" ");
+        assert!(text.contains("of NAME") && !text.contains("e1"), "{check}: {text}");
+    }
 }

@@ -10,18 +10,22 @@ use ticketcd_history::{Blob, OrderId};
 use ticketcd_model::records::{EventRecord, Purchase, PurchasedTicket, Seat, Ticket, parse, parse_purchases};
 use ticketcd_model::{Keyspace, ShopKey};
 
-/// An event's id of this length is a UUID. A shorter one is easy to read, and could be a part of another word.
+use crate::core::phrase::Mention;
+
+/// An event's id of this length is a UUID. A shorter one is easy to read as it is.
 const UUID_LETTERS: usize = 36;
 
 pub(super) struct Words {
     keys: Keyspace,
     /// By the events' ids.
     event_names: BTreeMap<String, String>,
+    /// By the buyers' numbers. Only buyers who are people have names.
+    buyer_names: BTreeMap<u32, String>,
 }
 
 impl Words {
-    pub(super) fn new(keys: Keyspace) -> Self {
-        Self { keys, event_names: BTreeMap::new() }
+    pub(super) fn new(keys: Keyspace, buyer_names: BTreeMap<u32, String>) -> Self {
+        Self { keys, event_names: BTreeMap::new(), buyer_names }
     }
 
     /// Takes note of an event's name.
@@ -34,13 +38,19 @@ impl Words {
         }
     }
 
-    /// Replaces the UUIDs of events by their names.
-    pub(super) fn with_event_names(&self, sentence: &str) -> String {
-        let mentioned = self.event_names.iter().filter(|(id, _)| id.len() == UUID_LETTERS && sentence.contains(*id));
-        mentioned.fold(sentence.to_owned(), |sentence, (id, name)| {
-            let forms = [format!("event {id} ‘{name}’"), format!("event {id}"), self.keys.event(id).to_text()];
-            forms.iter().fold(sentence, |sentence, form| sentence.replace(form, &format!("‘{name}’")))
-        })
+    /// What to call an event or a buyer, if there is something better than its id.
+    pub(super) fn name(&self, mention: &Mention) -> Option<String> {
+        match mention {
+            Mention::Event(id) if id.len() == UUID_LETTERS => self.event_names.get(id).map(|name| format!("‘{name}’")),
+            Mention::Event(_) => None,
+            Mention::Buyer(number) => self.buyer_names.get(number).cloned(),
+        }
+    }
+
+    /// Who placed the order with this id.
+    pub(super) fn buyer(&self, order: &str) -> String {
+        let Ok(id) = order.parse::<OrderId>() else { return "someone".to_owned() };
+        self.name(&Mention::Buyer(id.key.buyer)).unwrap_or_else(|| format!("buyer {}", count(id.key.buyer.into())))
     }
 
     /// What a key stands for: `seat 1,207`. `None` if it means nothing to a buyer.
@@ -53,7 +63,7 @@ impl Words {
                 format!("the stock of {kind} tickets")
             }
             ShopKey::Event(event) => format!("the listing of {}", name(event)),
-            ShopKey::Hold { order, .. } | ShopKey::HoldAlive { order, .. } => format!("a reservation of {}", buyer(order)),
+            ShopKey::Hold { order, .. } | ShopKey::HoldAlive { order, .. } => format!("a reservation of {}", self.buyer(order)),
             ShopKey::User(user) => format!("the account of {user}"),
             ShopKey::Lock(_) => "the lock of an event".to_owned(),
             ShopKey::SearchType(_) | ShopKey::SearchLocation(_) | ShopKey::SearchText(_) => "the search index".to_owned(),
@@ -66,7 +76,7 @@ impl Words {
         let subject = self.key(key)?;
         Some(match (self.keys.parse(key.as_bytes())?, value.map(Blob::as_bytes)) {
             (ShopKey::Seat { .. }, None) => format!("{subject} is free"),
-            (ShopKey::Seat { .. }, Some(value)) => format!("{subject} belongs to {}", buyer(&parse::<Seat>(value).ok()?.order)),
+            (ShopKey::Seat { .. }, Some(value)) => format!("{subject} belongs to {}", self.buyer(&parse::<Seat>(value).ok()?.order)),
             (ShopKey::Purchase { user, .. }, None) => format!("{user} has no order"),
             (ShopKey::Purchase { user, .. }, Some(value)) => {
                 format!("{user} has {}", counted(parse_purchases(value).ok()?.len() as u64, "order"))
@@ -104,29 +114,24 @@ impl Words {
                 let verb = if purchase.cancels.is_some() { "free" } else { "take" };
                 let torn =
                     if left_out.is_empty() { String::new() } else { format!(", but that revision does not {verb} {}", seats(&left_out)) };
-                order(purchase) + &torn
+                self.order(purchase) + &torn
             }
-            [first, others @ ..] => format!("{}, in a batch with {}", order(first), counted(others.len() as u64, "other order")),
+            [first, others @ ..] => format!("{}, in a batch with {}", self.order(first), counted(others.len() as u64, "other order")),
         }
     }
-}
 
-fn order(purchase: &Purchase) -> String {
-    let numbers = purchase.tickets.iter().flat_map(|line| &line.seats).copied().collect_vec();
-    let tickets = |line: &PurchasedTicket| counted(line.quantity.unsigned_abs(), &format!("{} ticket", line.kind));
-    let what = if numbers.is_empty() { list(&purchase.tickets.iter().map(tickets).collect_vec()) } else { seats(&numbers) };
-    let verb = if purchase.cancels.is_some() { "returns" } else { "buys" };
-    format!("{} {verb} {what}", buyer(purchase.id.as_deref().unwrap_or_default()))
+    fn order(&self, purchase: &Purchase) -> String {
+        let numbers = purchase.tickets.iter().flat_map(|line| &line.seats).copied().collect_vec();
+        let tickets = |line: &PurchasedTicket| counted(line.quantity.unsigned_abs(), &format!("{} ticket", line.kind));
+        let what = if numbers.is_empty() { list(&purchase.tickets.iter().map(tickets).collect_vec()) } else { seats(&numbers) };
+        let verb = if purchase.cancels.is_some() { "returns" } else { "buys" };
+        format!("{} {verb} {what}", self.buyer(purchase.id.as_deref().unwrap_or_default()))
+    }
 }
 
 fn seats(numbers: &[u32]) -> String {
     let noun = if numbers.len() == 1 { "seat" } else { "seats" };
     format!("{noun} {}", list(&numbers.iter().sorted().map(|number| count((*number).into())).collect_vec()))
-}
-
-/// Who placed the order with this id.
-pub(super) fn buyer(order: &str) -> String {
-    order.parse::<OrderId>().map_or_else(|_| "someone".to_owned(), |id| format!("buyer {}", count(id.key.buyer.into())))
 }
 
 /// `a, b and c`

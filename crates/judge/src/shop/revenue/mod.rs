@@ -29,6 +29,7 @@ use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::evidence::Evidence;
+use crate::core::phrase::{Mention, Phrase};
 use crate::core::verdict::{Anomaly, EventStock, Finding, RevenueRow};
 use crate::shop::replay::{self, EventState, ShopChange};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
@@ -414,12 +415,14 @@ impl Revenue {
         let difference = cents.max(records) - cents.min(records);
         let sums = format!("{} by {source} and {} by {RECORDS}", Total(cents), Total(records));
         let mut explanation = vec![
-            format!("At revision {} ({:.3} s), the revenue of {} is {sums}.", self.last_revision, seconds(self.now), key.to_text()),
-            format!("By {more}, it is {} higher than by {less}.", Total(difference)),
+            Phrase::from(format!("At revision {} ({:.3} s), the revenue of ", self.last_revision, seconds(self.now)))
+                + Phrase::mentioning(Mention::Event(event.to_text()), key.to_text())
+                + format!(" is {sums}."),
+            format!("By {more}, it is {} higher than by {less}.", Total(difference)).into(),
         ];
         let mut orders = Vec::new();
         if let Some((order, what)) = first {
-            explanation.push(format!("The first order that does not match is {order}: it {what}."));
+            explanation.push(format!("The first order that does not match is {order}: it {what}.").into());
             orders.push(order.clone());
         }
         let severity = u64::try_from(difference).unwrap_or(u64::MAX);

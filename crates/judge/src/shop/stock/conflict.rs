@@ -2,6 +2,9 @@
 
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision};
 
+use crate::core::phrase::{Mention, Phrase};
+use crate::shop::actor::Actor;
+
 /// Who can base a write on a read. A program may send the two over different connections.
 #[derive(Clone, Copy, Hash)]
 pub(super) enum Reader {
@@ -79,9 +82,11 @@ impl StockChange {
         format!("{verb} {}", quantity.saturating_abs())
     }
 
-    /// The number of its buyer. The orders of a user's program have no such number, so they go by their user.
-    pub(super) fn buyer(&self) -> String {
-        self.buyer_number().map_or_else(|| self.user.to_text(), |number| number.to_string())
+    /// Its buyer, as the actor of a row. The orders of a user's program have no buyer's number, so they go by their user.
+    pub(super) fn buyer(&self) -> Actor {
+        let buyer_number = self.buyer_number();
+        let label = buyer_number.map_or_else(|| self.user.to_text(), |number| number.to_string());
+        Actor { label, buyer_number }
     }
 
     fn buyer_number(&self) -> Option<u32> {
@@ -92,14 +97,16 @@ impl StockChange {
         self.order.to_text().parse::<OrderId>().ok().map(|id| id.key)
     }
 
-    fn name_in_words(&self) -> String {
-        let buyer = self.buyer_number().map(|number| format!("buyer {number}, ")).unwrap_or_default();
-        format!("{} of user {} ({buyer}revision {})", self.order.to_text(), self.user.to_text(), self.revision)
+    fn name_in_words(&self) -> Phrase {
+        let buyer = self.buyer_number().map(|number| Phrase::mentioning(Mention::Buyer(number), format!("buyer {number}")) + ", ");
+        Phrase::from(format!("{} of user {} (", self.order.to_text(), self.user.to_text()))
+            + buyer.unwrap_or_default()
+            + format!("revision {})", self.revision)
     }
 }
 
 impl Conflict {
-    pub(super) fn in_words(&self) -> String {
+    pub(super) fn in_words(&self) -> Phrase {
         let Self { erased, by, really, .. } = self;
         let (left, seen, right) = (by.left, by.computed_from(), really.saturating_sub(by.taken()));
         let right = if right < 0 { "been refused".to_owned() } else { format!("written {right}") };
@@ -109,17 +116,27 @@ impl Conflict {
         let wrote = format!("{verb} {quantity} and wrote {left} left");
         let were = if *really == 1 { "was" } else { "were" };
         let Some(erased) = erased else {
-            return format!("Order {later} {wrote}{place}, although {really} {were} left before it: it should have {right}.");
+            return Phrase::from("Order ")
+                + later
+                + format!(" {wrote}{place}, although {really} {were} left before it: it should have {right}.");
         };
         let (verb, quantity) = erased.effect();
         let earlier = erased.name_in_words();
         let both = if erased.read_at.is_some() {
-            format!("Order {earlier} and order {later} both saw {seen} left{place}: the first {verb} {quantity}, the second {wrote}")
+            Phrase::from("Order ")
+                + earlier
+                + " and order "
+                + later
+                + format!(" both saw {seen} left{place}: the first {verb} {quantity}, the second {wrote}")
         } else {
-            format!("Order {later} {wrote}{place}, computed from the {seen} that were left before order {earlier}, which {verb} {quantity}")
+            Phrase::from("Order ")
+                + later
+                + format!(" {wrote}{place}, computed from the {seen} that were left before order ")
+                + earlier
+                + format!(", which {verb} {quantity}")
         };
         // Without this, the reader sees the stock rise for no reason.
         let risen = if *really > seen { " Other writes had raised the stock in the meantime." } else { "" };
-        format!("{both}.{risen} By then {really} {were} left, so it should have {right}: the later write erased the earlier one.")
+        both + format!(".{risen} By then {really} {were} left, so it should have {right}: the later write erased the earlier one.")
     }
 }

@@ -32,10 +32,11 @@ use self::seats::SeatBook;
 use self::sightings::Sightings;
 pub(super) use self::ticket::{Balance, TicketStock};
 use super::final_data::{FinalData, Holdings};
-use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add, gaps};
+use super::{Demand, NO_SINGLE_LOG, anomaly, event_by_id, event_by_id_and_name, find_or_add, gaps};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::phrase::Phrase;
 use crate::core::verdict::{Anomaly, Finding, TicketSales};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
@@ -91,23 +92,24 @@ impl Case<'_> {
         self.event.tickets.iter().filter(|ticket| ticket.revision == self.revision.revision)
     }
 
-    pub(super) fn name_of(&self, ticket: &TicketStock) -> String {
-        format!("the {} ticket of {}", ticket.kind.to_text(), self.event.name_in_words())
+    pub(super) fn name_of(&self, ticket: &TicketStock) -> Phrase {
+        Phrase::from(format!("the {} ticket of ", ticket.kind.to_text())) + self.event.name_in_words()
     }
 
-    pub(super) fn sentence(&self, what: &str) -> String {
-        format!("At revision {} ({:.3} s), {what}.", self.revision.revision, seconds(self.revision.at))
+    pub(super) fn sentence(&self, what: Phrase) -> Phrase {
+        Phrase::from(format!("At revision {} ({:.3} s), ", self.revision.revision, seconds(self.revision.at))) + what + "."
     }
 
     /// An anomaly of a changed ticket, with the conflict that explains it.
-    pub(super) fn anomaly(&self, ticket: &TicketStock, severity: u64, what: &str, conflict: Option<&Conflict>) -> Anomaly {
+    pub(super) fn anomaly(&self, ticket: &TicketStock, severity: u64, what: Phrase, conflict: Option<&Conflict>) -> Anomaly {
         let mut explanation = vec![self.sentence(what)];
         if let Some(conflict) = conflict {
             explanation.push(conflict.in_words());
         }
         if conflict.is_some() && ticket.conflicts > 1 {
-            explanation
-                .push(format!("Including this one, {} sales of this ticket type had written a wrong stock by then.", ticket.conflicts));
+            explanation.push(
+                format!("Including this one, {} sales of this ticket type had written a wrong stock by then.", ticket.conflicts).into(),
+            );
         }
         let conflicting = conflict.into_iter().flat_map(|conflict| conflict.erased.iter().chain([&conflict.by]));
         let orders = ticket.last_sales().chain(conflicting).map(|sale| sale.order.to_text()).sorted_unstable().dedup().collect();
@@ -159,7 +161,7 @@ impl<Rule: StockRule> StockCheck<Rule> {
         let Some(seats) = &mut self.book.seats else { return };
         for sale in seats.revision(revision) {
             let event = self.book.by_id.get(&sale.event).map(|index| self.book.events[*index].name_in_words()).unwrap_or_default();
-            self.anomalies.add(&super::oversell::SEAT_SOLD_TWICE, revision.at, sale.anomaly(&self.keys, &event));
+            self.anomalies.add(&super::oversell::SEAT_SOLD_TWICE, revision.at, sale.anomaly(&self.keys, event));
         }
     }
 
@@ -508,10 +510,10 @@ impl EventStock {
     }
 
     /// The event in words: its id and name.
-    pub(super) fn name_in_words(&self) -> String {
+    pub(super) fn name_in_words(&self) -> Phrase {
         match self.name.as_str() {
-            "" => format!("event {}", self.id.to_text()),
-            name => format!("event {} ‘{name}’", self.id.to_text()),
+            "" => event_by_id(&self.id.to_text()),
+            name => event_by_id_and_name(&self.id.to_text(), name),
         }
     }
 }

@@ -4,6 +4,7 @@ use ticketcd_history::Blob;
 use ticketcd_model::Keyspace;
 
 use super::StockBook;
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
 use crate::shop::final_data::Holdings;
@@ -55,8 +56,8 @@ impl StockBook {
 }
 
 /// An anomaly of a ticket type in a member's final data. `what` completes "In the end, m1 …".
-pub(in crate::shop) fn in_final_data(holdings: &Holdings, key: Blob, severity: u64, what: &str) -> Anomaly {
+pub(in crate::shop) fn in_final_data(holdings: &Holdings, key: Blob, severity: u64, what: Phrase) -> Anomaly {
     let member = holdings.member.name();
-    let explanation = vec![format!("In the end, {member} {what}.")];
+    let explanation = vec![Phrase::from(format!("In the end, {member} ")) + what + "."];
     Anomaly { severity, members: vec![member], ..anomaly(Some(holdings.revision), &[key], Vec::new(), explanation) }
 }

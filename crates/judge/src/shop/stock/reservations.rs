@@ -14,8 +14,9 @@ use ticketcd_model::Keyspace;
 
 use super::Balance;
 use crate::core::check::FaultWindow;
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Anomaly;
-use crate::shop::anomaly;
+use crate::shop::{anomaly, event_by_id};
 
 #[derive(Default)]
 pub(in crate::shop) struct Reservations {
@@ -131,9 +132,11 @@ impl Reservations {
             let (event, kind, [at, over, lifetime]) =
                 (event.to_text(), kind.to_text(), [last.at, self.load_over, self.lifetime].map(seconds));
             let explanation = vec![
-                format!("The stock of {kind} tickets for event {event} lacks {tickets} that the shop neither sold nor returned."),
-                format!("They were taken by revision {} ({at:.3} s) or earlier.", last.revision),
-                format!("The load ended at {over:.3} s, and a reservation may last {lifetime} s."),
+                Phrase::from(format!("The stock of {kind} tickets for "))
+                    + event_by_id(&event)
+                    + format!(" lacks {tickets} that the shop neither sold nor returned."),
+                format!("They were taken by revision {} ({at:.3} s) or earlier.", last.revision).into(),
+                format!("The load ended at {over:.3} s, and a reservation may last {lifetime} s.").into(),
             ];
             Some((
                 last.at,

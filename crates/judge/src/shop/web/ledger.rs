@@ -234,7 +234,7 @@ impl Findings {
             _ if is_repeated => &DUPLICATE_ORDER,
             _ => &ALTERED_ORDER,
         };
-        let found = if listed.is_empty() { "nothing".to_owned() } else { sale.in_words(listed) };
+        let found = if listed.is_empty() { "nothing".to_owned() } else { sale.in_words(listed).to_string() };
         let what = match orders.len() {
             1 => format!("After the sale, the shop lists {found} for this order."),
             sharing => format!("The shop gave its id to {sharing} orders for {}, and lists {found} for them.", sale.in_words(ordered)),

@@ -143,8 +143,7 @@ pub(super) fn read(run: &Run<'_>) -> Result<Reading, ReportError> {
         program.follow_restores(run.directory, &restores)?;
     }
     let buyer_names = buyer_names.finish();
-    let mut findings = retell_anomalies(run, judgement.findings)?;
-    buyer_names.apply_to(&mut findings);
+    let findings = retell_anomalies(run, judgement.findings, &buyer_names)?;
 
     let record = Record {
         is_partial: !judgement.complete || judgement.missing_revisions > 0,
@@ -198,8 +197,8 @@ fn count_losses(run: &Run<'_>, restores: &[RecordedRestore]) -> Result<Vec<Loss>
 }
 
 /// Explains the anomalies of a sale in terms of its tickets and orders.
-fn retell_anomalies(run: &Run<'_>, mut findings: Vec<Finding>) -> Result<Vec<Finding>, HistoryError> {
-    if let Some(mut retelling) = Retelling::new(&run.info, &findings) {
+fn retell_anomalies(run: &Run<'_>, mut findings: Vec<Finding>, buyer_names: &BuyerNames) -> Result<Vec<Finding>, HistoryError> {
+    if let Some(mut retelling) = Retelling::new(&run.info, &findings, buyer_names.by_number().clone()) {
         read_again(run.directory, &mut |events| events.iter().for_each(|event| retelling.observe(event)))?;
         retelling.finish(&mut findings);
     }

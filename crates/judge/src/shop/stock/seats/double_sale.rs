@@ -8,6 +8,7 @@ use ticketcd_model::Keyspace;
 use super::Owner;
 use super::claims::Claim;
 use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
 
@@ -23,16 +24,13 @@ pub(in crate::shop::stock) struct DoubleSale {
 
 impl DoubleSale {
     /// `event` is the event in words.
-    pub(in crate::shop::stock) fn anomaly(&self, keys: &Keyspace, event: &str) -> Anomaly {
+    pub(in crate::shop::stock) fn anomaly(&self, keys: &Keyspace, event: Phrase) -> Anomaly {
         let Self { kind, seat, first, second, .. } = self;
+        let purchase =
+            format!("At revision {} ({:.3} s), order {} bought {kind} seat {seat} of ", second.revision, seconds(second.at), second.order);
         let explanation = vec![
-            format!(
-                "At revision {} ({:.3} s), order {} bought {kind} seat {seat} of {event}.",
-                second.revision,
-                seconds(second.at),
-                second.order
-            ),
-            format!("Order {} had bought that seat at revision {}, and had not been cancelled.", first.order, first.revision),
+            Phrase::from(purchase) + event + ".",
+            format!("Order {} had bought that seat at revision {}, and had not been cancelled.", first.order, first.revision).into(),
         ];
         let (key, orders) = (keys.seat(self.event.to_text(), kind, *seat), vec![first.order.to_string(), second.order.to_string()]);
         Anomaly { table: self.overwrote_key.then(|| self.table()), ..anomaly(Some(second.revision), &[key], orders, explanation) }
@@ -43,6 +41,7 @@ impl DoubleSale {
         let row = |at: Nanos, owner: &Owner, action, state| AnomalyRow {
             at_seconds: Some(seconds(at)),
             actor: buyer(owner),
+            buyer_number: buyer_number(owner),
             action,
             state,
             ..AnomalyRow::default()
@@ -50,7 +49,9 @@ impl DoubleSale {
         // A read that was sent after the first sale, and found the seat free, would be stale. The check `real_time` reports that.
         let look = |owner: &Owner| if let Claim::AfterLook(at) = owner.claim { Some(at).filter(|at| *at <= self.first.at) } else { None };
         let looks = owners.into_iter().filter_map(|owner| Some((look(owner)?, owner))).sorted_by_key(|(at, _)| *at);
-        let mut rows = looks.map(|(at, owner)| row(at, owner, format!("looks at {seat}: it is free"), "nobody".to_owned())).collect_vec();
+        let finds_free =
+            |(at, owner)| AnomalyRow { is_read: true, ..row(at, owner, format!("looks at {seat}: it is free"), "nobody".to_owned()) };
+        let mut rows = looks.map(finds_free).collect_vec();
         let caption = match (rows.len(), self.second.claim) {
             (_, Claim::IfFree) => "A transaction that required its seat to be free was applied although the seat was taken.",
             (2, _) => "Two buyers saw the same seat free, and both bought it.",
@@ -71,5 +72,9 @@ impl DoubleSale {
 }
 
 fn buyer(owner: &Owner) -> String {
-    owner.order.parse::<OrderId>().map_or_else(|_| "someone".to_owned(), |id| count(id.key.buyer.into()))
+    buyer_number(owner).map_or_else(|| "someone".to_owned(), |number| count(number.into()))
+}
+
+fn buyer_number(owner: &Owner) -> Option<u32> {
+    owner.order.parse::<OrderId>().ok().map(|id| id.key.buyer)
 }

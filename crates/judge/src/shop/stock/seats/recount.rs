@@ -6,6 +6,7 @@ use ticketcd_model::Keyspace;
 
 use super::claims::Claim;
 use super::{Owner, SeatBook};
+use crate::core::phrase::Phrase;
 use crate::core::verdict::Anomaly;
 use crate::shop::final_data::Holdings;
 use crate::shop::stock::in_final_data;
@@ -16,7 +17,7 @@ impl SeatBook {
         &mut self,
         holdings: &Holdings,
         keys: &Keyspace,
-        name: impl Fn(&Blob) -> String,
+        name: impl Fn(&Blob) -> Phrase,
     ) -> Vec<Anomaly> {
         let mut found = Vec::new();
         for ((event, kind), ticket) in &holdings.tickets {
@@ -29,10 +30,12 @@ impl SeatBook {
                 let logged =
                     hall.unproven.get(seat).filter(|sale| orders.contains(&*sale.first.order) && orders.contains(&*sale.second.order));
                 let at = logged.map_or(holdings.at, |sale| sale.second.at);
-                let anomaly = logged.map(|sale| sale.anomaly(keys, &name(event))).unwrap_or_else(|| {
+                let anomaly = logged.map(|sale| sale.anomaly(keys, name(event))).unwrap_or_else(|| {
                     let kind = kind.to_text();
-                    let what = format!("has {kind} seat {seat} of {} in the orders {}", name(event), orders.iter().join(" and "));
-                    let anomaly = in_final_data(holdings, keys.seat(event.to_text(), &kind, *seat), 1, &what);
+                    let what = Phrase::from(format!("has {kind} seat {seat} of "))
+                        + name(event)
+                        + format!(" in the orders {}", orders.iter().join(" and "));
+                    let anomaly = in_final_data(holdings, keys.seat(event.to_text(), &kind, *seat), 1, what);
                     Anomaly { orders: orders.iter().cloned().collect(), ..anomaly }
                 });
                 self.first_double_sale = Some(self.first_double_sale.map_or(at, |first| first.min(at)));
