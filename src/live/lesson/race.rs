@@ -86,14 +86,13 @@ impl Race {
         let is_of_seat = matches!(table.state_heading, StateHeading::OwnerOfSeat(_));
         let step = |row: &AnomalyRow| {
             // A table of the stock also has rows such as `others`.
-            let is_numbered = table.actor_heading == ActorHeading::Buyer && row.actor.starts_with(|letter: char| letter.is_ascii_digit());
+            let is_numbered = table.actor_heading == ActorHeading::Buyer && row.buyer_number.is_some();
             let held = Some(row.state.clone()).filter(|state| !state.is_empty());
             Step {
                 actor: if is_numbered && !is_of_class { format!("buyer {}", row.actor) } else { row.actor.clone() },
                 action: row.action.clone(),
                 // Beside a write, the new stock would look like what the buyer believed when it decided to buy.
-                belief: (held.is_some() && (is_of_seat || is_numbered && row.action.starts_with("reads")))
-                    .then(|| belief(&table.state_heading, row)),
+                belief: (held.is_some() && (is_of_seat || is_numbered && row.is_read)).then(|| belief(&table.state_heading, row)),
                 held,
                 remark: row.remark.clone(),
             }
@@ -115,10 +114,10 @@ fn seat_caption(seat: u32, buyers: usize) -> String {
     }
 }
 
-fn belief(heading: &StateHeading, AnomalyRow { actor, state, .. }: &AnomalyRow) -> String {
+fn belief(heading: &StateHeading, AnomalyRow { state, is_read, .. }: &AnomalyRow) -> String {
     match heading {
         StateHeading::OwnerOfSeat(seat) => {
-            format!("believes that seat {} is {}", count((*seat).into()), if state == actor { "theirs" } else { "free" })
+            format!("believes that seat {} is {}", count((*seat).into()), if *is_read { "free" } else { "theirs" })
         }
         StateHeading::Stock => format!("believes that the stock is {state}"),
         _ => format!("believes that the {heading} is {state}"),
@@ -142,9 +141,11 @@ mod tests {
 
     /// The actor of each step, and what it believes.
     fn steps(state_heading: StateHeading, rows: &[[&str; 2]], is_of_class: bool) -> Vec<String> {
+        // A buyer writes the stock 46, or becomes the owner of the seat. Every other step is a read.
         let row = |[actor, state]: &[&str; 2]| AnomalyRow {
             actor: (*actor).to_owned(),
-            action: (if *state == "46" { "writes" } else { "reads" }).to_owned(),
+            buyer_number: if is_of_class { None } else { actor.parse().ok() },
+            is_read: !["46", *actor].contains(state),
             state: (*state).to_owned(),
             ..AnomalyRow::default()
         };
