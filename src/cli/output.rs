@@ -90,7 +90,7 @@ pub(super) struct Judged {
 impl Judged {
     /// How `--expect` decides the exit code, if it does. An interruption takes precedence.
     fn ending(&self, result: &RunResult) -> Option<Ending> {
-        Ending::of_expectation(self.expect.as_ref()?, result).filter(|_| Exit(result.exit_code) != Exit::INTERRUPTED)
+        Ending::of_expectation(self.expect.as_ref()?, result.into()).filter(|_| Exit(result.exit_code) != Exit::INTERRUPTED)
     }
 }
 

@@ -183,18 +183,17 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, projector: Opt
 
 /// The result with its text escaped, and without the made-up names of events and ticket types, which a class has never heard of.
 fn for_class(result: &RunResult, scenario: &Scenario) -> RunResult {
-    const SCOPE: &str = " The table shows ";
-    let mut result = with_escaped_text(result);
+    let mut result = result.clone();
     let groups = result.checks.iter_mut().flat_map(|finding| &mut finding.anomalies);
     for table in groups.filter_map(|group| group.first.table.as_mut()) {
-        let Some(start) = table.caption.find(SCOPE) else { continue };
-        table.caption.truncate(start);
+        let Some(caption) = table.caption_without_names.take() else { continue };
+        table.caption = caption;
         // This explains why the stock in the table is smaller than the shop's total.
         if scenario.dataset.all_types() > 1 {
             table.caption.push_str(" This is one of several ticket types in the shop.");
         }
     }
-    result
+    with_escaped_text(&result)
 }
 
 fn warn(sentence: &str, screen: Screen) -> Result<Exit, Failure> {

@@ -11,6 +11,9 @@ use ticketcd_history::quantity::count;
 pub struct AnomalyTable {
     /// What the table shows, in a sentence that ends with a full stop.
     pub caption: String,
+    /// The caption without the names of an event and its tickets, if it has those. It is not stored.
+    #[serde(skip)]
+    pub caption_without_names: Option<String>,
     /// The heading of the column that says who acts: `buyer`, `instance`, `client`.
     #[schemars(with = "String")]
     pub actor_heading: ActorHeading,

@@ -81,14 +81,6 @@ impl Explain for TargetRole {
     }
 }
 
-const PEERS_OF: &str = "peers of";
-const CLIENTS_OF: &str = "clients of";
-
-/// Whether a target, in the words that a result stores, is the links of some members.
-pub fn is_links_of_members(target: &str) -> bool {
-    target.starts_with(PEERS_OF) || target.starts_with(CLIENTS_OF)
-}
-
 impl Explain for FaultTarget {
     fn in_words(&self) -> String {
         match self {
@@ -97,8 +89,8 @@ impl Explain for FaultTarget {
             Self::Split(groups) => groups.iter().map(|group| list(group, "+")).join(" | "),
             Self::OneWay { from, to } => format!("{}→{}", from.in_words(), to.in_words()),
             Self::Between { one, other } => format!("{}↔{}", one.in_words(), other.in_words()),
-            Self::PeersOf(role) => format!("{PEERS_OF} {}", role.in_words()),
-            Self::ClientsOf(role) => format!("{CLIENTS_OF} {}", role.in_words()),
+            Self::PeersOf(role) => format!("peers of {}", role.in_words()),
+            Self::ClientsOf(role) => format!("clients of {}", role.in_words()),
             Self::Instances(role) => role.in_words(),
             Self::Buyers => "to buyers".to_owned(),
             Self::Survivor(role) => format!("from {}", role.in_words()),

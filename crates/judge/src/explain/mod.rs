@@ -13,7 +13,7 @@ mod store;
 use itertools::Itertools;
 
 pub use driver::drivers_of_orders;
-pub use fault::{applied, fault_name, healed, is_links_of_members, not_recovered};
+pub use fault::{applied, fault_name, healed, not_recovered};
 pub use member::{all_missing, releases};
 pub use order::{call_name, order_names};
 pub use store::{store, version};

@@ -54,5 +54,11 @@ fn step(actor: &Actor, revision: Revision, action: &str, copies: &str, remark: &
 }
 
 fn table(caption: &str, rows: Vec<AnomalyRow>) -> AnomalyTable {
-    AnomalyTable { caption: caption.to_owned(), actor_heading: ActorHeading::Anyone, state_heading: StateHeading::Copies, rows }
+    AnomalyTable {
+        caption_without_names: None,
+        caption: caption.to_owned(),
+        actor_heading: ActorHeading::Anyone,
+        state_heading: StateHeading::Copies,
+        rows,
+    }
 }

@@ -414,7 +414,8 @@ impl StockBook {
         if let Some(name) = self.by_id.get(&Blob::from(event)).map(|index| &self.events[*index].name).filter(|name| !name.is_empty())
             && let Some(table) = &mut anomaly.table
         {
-            table.caption = format!("{} The table shows {subject} of ‘{name}’.", table.caption);
+            let caption = format!("{} The table shows {subject} of ‘{name}’.", table.caption);
+            table.caption_without_names = Some(std::mem::replace(&mut table.caption, caption));
         }
     }
 

@@ -110,5 +110,5 @@ fn row(at: Option<Nanos>, actor: &Actor, action: String, stock: i64) -> AnomalyR
 }
 
 fn table(caption: &str, state_heading: StateHeading, rows: Vec<AnomalyRow>) -> AnomalyTable {
-    AnomalyTable { caption: caption.to_owned(), actor_heading: ActorHeading::Buyer, state_heading, rows }
+    AnomalyTable { caption_without_names: None, caption: caption.to_owned(), actor_heading: ActorHeading::Buyer, state_heading, rows }
 }

@@ -63,6 +63,7 @@ impl DoubleSale {
         };
         rows.extend([buys(&self.first), AnomalyRow { remark: "should have been refused".to_owned(), ..buys(&self.second) }]);
         AnomalyTable {
+            caption_without_names: None,
             caption: caption.to_owned(),
             actor_heading: ActorHeading::Buyer,
             state_heading: StateHeading::OwnerOfSeat(self.seat),
