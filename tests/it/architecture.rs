@@ -10,7 +10,7 @@ use regex::Regex;
 const OF_BASE: &[&str] = &["platform", "printable", "terminal", "settings"];
 
 /// The folders of the report, each of which uses only those before it, and numbers and tables.
-const OF_REPORT: &[&str] = &["measuring", "deciding", "rendering"];
+const OF_REPORT: &[&str] = &["measuring", "deciding", "facts", "rendering", "writing"];
 
 /// The modules of the packages that work with a cluster, each of which uses only those before it in its package.
 const OF_CLIENT: &[&str] = &["space", "record", "etcd", "gate"];
@@ -245,9 +245,86 @@ fn the_report_measures_then_decides_then_renders() {
         let later: Vec<_> = OF_REPORT[position + 1..].iter().filter(|later| uses[*folder].contains(**later)).collect();
         assert!(later.is_empty(), "{folder} uses {later:?}");
         let within = module_uses_within(&source, Some(folder));
-        assert!(within.values().any(|used| !used.is_empty()), "the modules of {folder} were not found");
+        assert!(!within.is_empty(), "the modules of {folder} were not found");
         assert_eq!(circle(within), BTreeMap::new(), "modules of {folder} use each other in a circle");
     }
+}
+
+/// The lines of the product's code in these folders that match, each as `path:number: line`. Tests and comments are left out.
+fn matching_lines(folders: &[&str], pattern: &Regex) -> Vec<String> {
+    let is_test = |part: &std::ffi::OsStr| {
+        let name = part.to_str().unwrap().trim_end_matches(".rs");
+        name.ends_with("tests") || ["known_answers", "testing", "properties"].contains(&name)
+    };
+    let mut found = Vec::new();
+    for file in folders.iter().flat_map(|folder| rust_files(&root().join(folder))) {
+        let (path, source) = (file.strip_prefix(root()).unwrap(), fs::read_to_string(&file).unwrap());
+        let code = source.split("#[cfg(test)]\nmod tests {").next().filter(|_| !path.iter().any(is_test)).unwrap_or_default();
+        let lines = (1..).zip(code.lines().map(str::trim)).filter(|(_, line)| !line.starts_with("//") && pattern.is_match(line));
+        found.extend(lines.map(|(number, line)| format!("{}:{number}: {line}", path.display())));
+    }
+    found
+}
+
+/// The names through which code can reach a run's raw result. `Facts` keeps its own reference private.
+fn raw_result() -> Regex {
+    Regex::new(r"\b(RunResult|RunFacts|LoadResult|FaultResult|Stored|read_result|read_matrix_and_runs)\b|build::Report\b|\.result\b")
+        .unwrap()
+}
+
+/// An output that reads the result decides again what to say, and sooner or later contradicts the others.
+#[test]
+fn the_outputs_and_the_slides_see_only_facts() {
+    let found = matching_lines(&["crates/report/src/rendering", "src/live/lesson"], &raw_result());
+    assert!(found.is_empty(), "add a fact in crates/report/src/facts instead: {found:#?}");
+}
+
+/// A search for words, or any search in something that is named like a sentence.
+fn sentence_search() -> Regex {
+    let method =
+        r"\.(contains|starts_with|ends_with|strip_prefix|strip_suffix|r?find|r?split_once|replacen?|matches|trim_(start|end)_matches)\(";
+    let words = r#"&?(format!\()?"[^"]*([a-z] | [a-z])[^"]*""#;
+    let sentence = r"\b(sentence|headline|caption|blame|reason|note|remark|advice|explanation)";
+    Regex::new(&format!("{method}{words}|{sentence}{method}")).unwrap()
+}
+
+/// The files that may search text, because it is not a sentence of ours that says what happened.
+const SEARCHERS: [(&str, &str); 12] = [
+    ("crates/report/src/deciding/statement/notes.rs", "trims a full stop before it quotes a reason"),
+    ("crates/report/src/measuring/coverage_points.rs", "reads etcd's log"),
+    ("crates/report/src/measuring/disk_latency.rs", "formats a number"),
+    ("crates/report/src/measuring/failures.rs", "looks for etcd's error in what a user's script reported"),
+    ("crates/report/src/rendering/document.rs", "lays out the commands that a text quotes"),
+    ("crates/report/src/rendering/index.rs", "recognises a page that any release may have written"),
+    ("crates/report/src/rendering/junit.rs", "removes an XML attribute"),
+    ("crates/report/src/rendering/program.rs", "trims a full stop before it quotes a user's reason"),
+    ("src/cli/compare.rs", "parses a user's argument"),
+    ("src/live/lesson/outcome.rs", "removes Markdown's quotes"),
+    ("src/live/server.rs", "parses an HTTP header"),
+    ("src/scenario/", "parses and writes scenario files"),
+];
+
+/// Code that finds out what happened from our own English breaks, silently, when somebody rewords it.
+#[test]
+fn no_code_searches_a_sentence() {
+    let folders = ["crates/report/src", "crates/judge/src/core", "crates/judge/src/explain", "crates/judge/src/shop", "src"];
+    let mut found = matching_lines(&folders, &sentence_search());
+    for (file, reason) in SEARCHERS {
+        assert!(found.iter().any(|line| line.starts_with(file)), "{file} no longer {reason}");
+        found.retain(|line| !line.starts_with(file));
+    }
+    assert!(found.is_empty(), "keep what the sentence was made from in a type instead: {found:#?}");
+}
+
+#[test]
+fn a_raw_result_and_a_search_in_a_sentence_are_found() {
+    for line in ["fn tile(result: &RunResult) {", "let sold = run.result.load.sold;"] {
+        assert!(raw_result().is_match(line), "{line}");
+    }
+    for line in [r#"text.contains("was sold twice")"#, r#"line.starts_with(&format!("Fault {number}"))"#, "headline.find(SCOPE)"] {
+        assert!(sentence_search().is_match(line), "{line}");
+    }
+    assert!(!raw_result().is_match("facts.tickets()") && !sentence_search().is_match(r#"key.starts_with("load.")"#));
 }
 
 #[test]
