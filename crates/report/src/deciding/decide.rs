@@ -134,15 +134,9 @@ impl<'run> Case<'run> {
         if reasons.is_empty() && self.load.achieved == 0 {
             reasons.push(Statement::NothingCompleted(statistics.stopped.as_ref()));
         }
-        let (offered, shed) = statistics.undisturbed_offer();
-        if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
-            reasons.push(Statement::MostShed {
-                // An operation is shed a little after it was due, so the two counts do not cover quite the same seconds.
-                shed: shed.min(offered),
-                offered,
-                has_faults: !self.facts.faults.is_empty(),
-                operations_per_second: self.facts.load.operations_per_second,
-            });
+        let offer = statistics.undisturbed_offer();
+        if offer.offered > 0 && offer.shed as f64 > SHED_SHARE_MAX * offer.offered as f64 {
+            reasons.push(Statement::MostShed { offer, has_faults: !self.facts.faults.is_empty() });
         }
         reasons
     }
@@ -324,16 +318,17 @@ fn nothing_succeeded(load: &LoadResult) -> Option<Statement<'_>> {
 }
 
 /// Where many operations fail and no fault explains it, the checks and the latencies cover only the rest.
-fn many_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<Statement<'run>> {
+fn many_failed<'run>(statistics: &Statistics, load: &LoadResult) -> Option<Statement<'run>> {
     // This spares a healthy run a pass over its operations.
     if load.failed_operations == 0 {
         return None;
     }
-    let undisturbed = statistics.undisturbed();
+    let tally = statistics.undisturbed();
+    let undisturbed = tally.outcomes();
     let all = undisturbed.ended();
     let failed = undisturbed.failed();
     let is_too_many = failed as f64 > FAILED_SHARE_MAX * all as f64 || undisturbed.errors as f64 > ERROR_SHARE_MAX * all as f64;
-    is_too_many.then_some(Statement::ManyFailed { failed, all, load })
+    is_too_many.then_some(Statement::ManyFailed(tally))
 }
 
 /// The difference between the expected and the actual verdict, if there is one.

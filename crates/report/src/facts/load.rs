@@ -232,7 +232,7 @@ impl<'run> Facts<'run> {
             share: load.failed_share,
             scope: load.left_out_of_shares(),
             orders: has_others.then_some(orders.all_failed()),
-            cause: if failed > 0 { most_often(load) } else { String::new() },
+            cause: most_often(&load.failure_tally),
             later: load.failed_operations.saturating_sub(failed),
             other_operations: load.failed_operations.saturating_sub(load.order_counts().all_failed()),
             is_due_to_faults: (self.result.unexplained_failures() as f64) < UNEXPLAINED_SHARE * ended as f64,

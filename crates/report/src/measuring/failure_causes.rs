@@ -12,6 +12,7 @@ use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultTarget, Link, MaintenanceStep, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 
+use crate::measuring::operations::Sample;
 use crate::measuring::spool::{Record, Spool};
 use crate::measuring::windows::{FOLLOW_ON_TIME, FaultHistory, FaultResult, SECOND, Timeline};
 use crate::numbers::count;
@@ -207,19 +208,28 @@ struct Failed {
     attempt: FailedAttempt,
     /// The position of its error.
     error: usize,
-    /// When it was due and when it ended, if it is an order.
-    order: Option<(Nanos, Nanos)>,
+    due: Nanos,
+    done: Nanos,
+    is_order: bool,
 }
 
 impl Failed {
+    /// Its cause, given the faults that it belongs to.
+    fn cause(&self, faults: &[usize], timeline: &Timeline) -> FailureCause {
+        let attempt = self.attempt;
+        let was_down =
+            faults.first().zip(attempt.member).is_some_and(|(fault, member)| has_ended_process(&timeline.faults[*fault], member));
+        if was_down && attempt.cause == FailureCause::Connection { FailureCause::Down } else { attempt.cause_in(timeline) }
+    }
+
     /// The positions of the faults that it belongs to, the likeliest first. An order waits for other buyers, for locks and for the shop,
     /// so a fault can make it fail in ways that its last request doesn't show. It therefore belongs to a fault that it overlapped, unless
     /// its error proves another cause.
     fn faults(&self, timeline: &Timeline) -> Vec<usize> {
         let explaining = self.attempt.faults(timeline);
         let is_of_quota = matches!(self.attempt.cause, FailureCause::NoSpace | FailureCause::HeldBack);
-        let Some((due, done)) = self.order else { return explaining };
-        if !explaining.is_empty() || is_of_quota {
+        let Self { due, done, is_order, .. } = *self;
+        if !is_order || !explaining.is_empty() || is_of_quota {
             return explaining;
         }
         let near = timeline.active(due.saturating_sub(FOLLOW_ON_TIME - 1), done);
@@ -237,15 +247,26 @@ pub(crate) struct FailedOperations {
 }
 
 impl FailedOperations {
-    /// `order` is when the operation was due and when it ended, if it is an order.
-    pub(crate) fn add(&mut self, attempt: FailedAttempt, error: &str, order: Option<(Nanos, Nanos)>) {
+    pub(crate) fn add(&mut self, attempt: FailedAttempt, error: &str, operation: &Sample) {
         let known = self.errors.iter().position(|known| known == error);
         if known.is_none() && self.errors.len() < ERRORS_MAX {
             self.errors.push(error.to_owned());
         } else if known.is_none() && self.errors.len() == ERRORS_MAX {
             self.errors.push("another error".to_owned());
         }
-        self.failed.push((attempt.done, Failed { attempt, error: known.unwrap_or(self.errors.len() - 1), order }));
+        let error = known.unwrap_or(self.errors.len() - 1);
+        let failed = Failed { attempt, error, due: operation.due, done: operation.done(), is_order: operation.order.is_some() };
+        self.failed.push((attempt.done, failed));
+    }
+
+    /// The cause and the error of each operation that `is_meant` accepts, given when it was due and when it ended.
+    pub(crate) fn causes(
+        &self,
+        timeline: &Timeline,
+        mut is_meant: impl FnMut(Nanos, Nanos) -> bool,
+    ) -> impl Iterator<Item = (FailureCause, &str)> {
+        let meant = self.failed.iter().map(|(_, failed)| failed).filter(move |failed| is_meant(failed.due, failed.done));
+        meant.map(move |failed| (failed.cause(&failed.faults(timeline), timeline), self.errors[failed.error].as_str()))
     }
 
     /// For each fault, the operations of which it is the likeliest cause.
@@ -264,9 +285,7 @@ impl FailedOperations {
         let mut groups = FxHashMap::default();
         for (_, failed @ Failed { attempt, error, .. }) in self.failed.iter() {
             let faults = failed.faults(timeline);
-            let was_down =
-                faults.first().zip(attempt.member).is_some_and(|(fault, member)| has_ended_process(&timeline.faults[*fault], member));
-            let cause = if was_down && attempt.cause == FailureCause::Connection { FailureCause::Down } else { attempt.cause_in(timeline) };
+            let cause = failed.cause(&faults, timeline);
             let own_error = (cause == FailureCause::Other).then_some(error);
             let (_first_error, operations) = groups.entry((faults, attempt.member, cause, own_error)).or_insert((error, 0_u64));
             *operations += 1;
@@ -325,7 +344,9 @@ mod tests {
             (2, 21, "ResourceExhausted", "etcdserver: too many requests"),
         ] {
             let cause = FailureCause::of(code, message);
-            failed.add(FailedAttempt { member: Some(MemberIndex(member)), cause, sent: at * SECOND, done: at * SECOND + 1 }, message, None);
+            let (sent, done) = (at * SECOND, at * SECOND + 1);
+            let operation = Sample::new(ticketcd_history::annotation::Purpose::Put, sent, sent, done, false);
+            failed.add(FailedAttempt { member: Some(MemberIndex(member)), cause, sent, done }, message, &operation);
         }
         let described: Vec<FaultResult> = timeline.faults.iter().map(|fault| fault.described.clone()).collect();
         let phrases: Vec<String> = failed.groups(&timeline).iter().map(|group| group.phrase(&described)).collect();

@@ -324,11 +324,6 @@ impl RequestError {
     pub fn in_words(&self) -> &str {
         if self.message.is_empty() { &self.code } else { &self.message }
     }
-
-    /// The last link of a chain of errors: `Connection refused`.
-    pub(crate) fn root_cause(&self) -> &str {
-        self.in_words().rsplit(": ").next().unwrap_or_default()
-    }
 }
 
 #[derive(Debug, Default)]
@@ -375,6 +370,12 @@ impl RequestErrors {
         {
             error.operations = 1;
         }
+    }
+
+    /// The error of a request that the reason for a failure quotes, or else the reason itself.
+    pub(crate) fn quoted_in<'text>(&'text self, reason: &'text str) -> &'text str {
+        let quoted = self.0.values().filter(|error| reason.contains(error.in_words()));
+        quoted.max_by_key(|error| (error.requests > 0, error.in_words().len())).map_or(reason, RequestError::in_words)
     }
 
     /// Those with which most operations failed, the most frequent first.

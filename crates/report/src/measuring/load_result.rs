@@ -14,6 +14,7 @@ use crate::measuring::background::BackgroundResult;
 use crate::measuring::connections::ConnectionsResult;
 use crate::measuring::drivers::{INTERRUPTED_SHARE_MAX, Interruption};
 use crate::measuring::failure_causes::FailureGroup;
+use crate::measuring::failure_tally::FailureTally;
 use crate::measuring::failures::RequestError;
 use crate::measuring::figure::Caveat;
 use crate::measuring::in_flight::InFlight;
@@ -100,6 +101,8 @@ pub struct LoadResult {
     pub errors: Vec<RequestError>,
     /// The failed operations by member, cause and fault, the most frequent first.
     pub failures: Vec<FailureGroup>,
+    /// The operations that `failed_share` is computed from, with the most common cause of their failures.
+    pub failure_tally: FailureTally,
     /// How often compare-and-swap transactions failed their compares; none if the load sent none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<AttemptsResult>,
@@ -204,7 +207,8 @@ impl LoadResult {
 
     /// The counts behind `failed_share`: the operations that failed, and all that ended.
     pub fn failed_of_ended(&self) -> (u64, u64) {
-        self.sale.map_or((self.failed_operations, self.achieved), |sale| (sale.counts.outcomes.failed(), sale.counts.outcomes.ended()))
+        let outcomes = self.failure_tally.outcomes();
+        (outcomes.failed(), outcomes.ended())
     }
 
     /// What the rates and shares of a sale don't count, if anything.
@@ -227,19 +231,6 @@ impl LoadResult {
     /// How many operations succeeded within the measurement window.
     pub fn succeeded_in_time(&self) -> u64 {
         self.succeeded().saturating_sub(self.succeeded_late)
-    }
-
-    /// The error with which most operations failed. Errors that differ only in what precedes their cause, such as the address of a
-    /// member, count as one, and only that cause is quoted.
-    pub(crate) fn main_error(&self) -> Option<&str> {
-        let errors = || self.errors.iter().filter(|error| error.operations > 0);
-        let alike = |one: &RequestError| errors().filter(|other| other.root_cause() == one.root_cause()).collect_vec();
-        match errors().map(alike).min_by_key(|alike| Reverse(alike.iter().map(|error| error.operations).fold(0, u64::saturating_add)))?[..]
-        {
-            [only] => Some(only.in_words()),
-            [first, ..] => Some(first.root_cause()),
-            [] => None,
-        }
     }
 
     /// The caveat to print wherever this load's latency under faults is shown.

@@ -34,6 +34,7 @@ pub mod drivers;
 pub mod emergency_stop;
 pub mod environment_failures;
 pub mod failure_causes;
+pub mod failure_tally;
 pub mod failures;
 pub mod fault_kinds;
 pub mod fault_name;

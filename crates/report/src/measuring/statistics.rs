@@ -25,6 +25,7 @@ use crate::measuring::downtime::Downtime;
 use crate::measuring::emergency_stop::Breach;
 use crate::measuring::environment_failures::EnvironmentFailures;
 use crate::measuring::failure_causes::{FailedAttempt, FailedOperations, FailureCause};
+use crate::measuring::failure_tally::{FailureLog, FailureTally};
 use crate::measuring::failures::{FailedOperation, FailedRequest, RequestErrors};
 use crate::measuring::latency::{per_second, succeeded_in};
 use crate::measuring::operations::{EndedOperation, LostDriver, Operations, Outcome, OutcomeCounts, Sample};
@@ -115,6 +116,21 @@ pub struct Statistics {
     pub impact: Option<Impact>,
     /// Whether the record has its last event.
     pub ended: bool,
+}
+
+/// What an open-loop load offered in a part of its time.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Offer {
+    pub offered: u64,
+    pub shed: u64,
+    seconds: f64,
+}
+
+impl Offer {
+    /// The rate at which operations were sent in that same time.
+    pub(crate) fn sent_per_second(self) -> f64 {
+        per_second(self.offered.saturating_sub(self.shed), self.seconds)
+    }
 }
 
 impl Statistics {
@@ -311,7 +327,7 @@ impl Statistics {
         let error = failed.error.as_deref();
         let cause = error.map_or(FailureCause::Timeout, FailureCause::of_text);
         let attempt = failed.attempt.unwrap_or(FailedAttempt { member: None, cause, sent: sample.due, done: sample.done() });
-        self.failed_operations.add(attempt, error.unwrap_or_default(), sample.order.map(|_| (sample.due, sample.done())));
+        self.failed_operations.add(attempt, error.unwrap_or_default(), sample);
         if let Some(error) = error {
             self.errors.count_operation(error);
         }
@@ -328,28 +344,35 @@ impl Statistics {
         self.samples.push(sample);
     }
 
-    /// Leaves out the operations that ran in any second in which a fault was active or had just been healed.
-    pub(crate) fn away_from_faults(&self, samples: impl Iterator<Item = Sample>) -> impl Iterator<Item = Sample> {
+    /// Whether an operation that was due and ended at these times ran in no second in which a fault was active or had just been healed.
+    fn is_undisturbed(&self) -> impl FnMut(Nanos, Nanos) -> bool {
         let origin = self.timeline.origin();
         let second_of = move |at: Nanos| origin + at.saturating_sub(origin) / SECOND * SECOND;
         // Most operations have the same seconds as the one before.
         let mut last_seconds = None;
         let mut is_disturbed = false;
-        samples.filter(move |sample| {
-            let from = second_of(sample.due);
-            let until = second_of(sample.done()).saturating_add(SECOND);
+        move |due, done| {
+            let (from, until) = (second_of(due), second_of(done).saturating_add(SECOND));
             if last_seconds.replace((from, until)) != Some((from, until)) {
                 is_disturbed = self.timeline.disturbed(from, until, FOLLOW_ON_TIME);
             }
             !is_disturbed
-        })
+        }
+    }
+
+    /// Leaves out the operations that a fault may have disturbed.
+    pub(crate) fn away_from_faults(&self, samples: impl Iterator<Item = Sample>) -> impl Iterator<Item = Sample> {
+        let mut is_undisturbed = self.is_undisturbed();
+        samples.filter(move |sample| is_undisturbed(sample.due, sample.done()))
     }
 
     /// What became of the operations that no fault disturbed.
-    pub fn undisturbed(&self) -> OutcomeCounts {
-        let mut outcomes = OutcomeCounts::default();
-        self.away_from_faults(self.samples.iter().filter(Sample::is_load)).for_each(|sample| outcomes.add(sample.outcome));
-        outcomes
+    pub fn undisturbed(&self) -> FailureTally {
+        FailureTally::of(self.samples.iter(), &self.failure_log(), self.is_undisturbed())
+    }
+
+    fn failure_log(&self) -> FailureLog<'_> {
+        FailureLog { failed: &self.failed_operations, errors: &self.errors, timeline: &self.timeline }
     }
 
     /// The totals of the measurement window.
@@ -389,6 +412,9 @@ impl Statistics {
             resent_transactions: self.resends.count,
             errors: self.errors.most_frequent(),
             failures: self.failed_operations.groups(&self.timeline),
+            failure_tally: FailureTally::of(self.samples.iter().filter(|sample| !sample.is_refusal()), &self.failure_log(), |due, _| {
+                window.as_ref().filter(|_| sale.is_some()).is_none_or(|window| window.due().contains(&due) && !window.is_sold_out(due))
+            }),
             recorder_wait_seconds: self.load.iter().map(|sample| sample.recorder_wait).sum::<u64>() as f64 / 1e9,
             seconds: window.as_ref().map_or(0.0, |window| window.seconds()),
             fairness: FairnessResult::of(&self.orders_sold),
@@ -422,11 +448,19 @@ impl Statistics {
         in_flight.median()?.try_into().ok()
     }
 
-    /// Operations offered and shed while no fault was in force or had just been healed.
-    pub fn undisturbed_offer(&self) -> (u64, u64) {
+    /// The load that was offered while no fault was in force or had just been healed.
+    pub fn undisturbed_offer(&self) -> Offer {
         let since = std::iter::once(self.timeline.origin()).chain(self.load.iter().map(|sample| sample.at));
-        let undisturbed = self.load.iter().zip(since).filter(|(sample, from)| !self.timeline.disturbed(*from, sample.at, FOLLOW_ON_TIME));
-        undisturbed.fold((0, 0), |(offered, shed), (sample, _)| (offered + sample.offered, shed + sample.shed))
+        let end = self.timeline.load().map_or(Nanos::MAX, |load| load.until);
+        let mut offer = Offer::default();
+        for (sample, from) in
+            self.load.iter().zip(since).filter(|(sample, from)| !self.timeline.disturbed(*from, sample.at, FOLLOW_ON_TIME))
+        {
+            offer.offered += sample.offered;
+            offer.shed += sample.shed;
+            offer.seconds += ticketcd_history::seconds(sample.at.min(end).saturating_sub(from));
+        }
+        offer
     }
 }
 

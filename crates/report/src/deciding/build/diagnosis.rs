@@ -107,7 +107,7 @@ impl Symptoms<'_> {
         }
         let window = self.statistics.timeline.load().unwrap_or_default();
         let has_faults = self.statistics.timeline.disturbed(window.from, window.until, 0);
-        let undisturbed_offer = has_faults.then(|| self.statistics.undisturbed_offer());
+        let undisturbed_offer = has_faults.then(|| self.statistics.undisturbed_offer()).map(|offer| (offer.offered, offer.shed));
         Some(Demand::of_open_loop(outcomes, self.load.succeeded_late, undisturbed_offer))
     }
 

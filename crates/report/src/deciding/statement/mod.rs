@@ -18,7 +18,6 @@ use std::fmt;
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::annotation::RejectionCause;
-use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::LoadStopped;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_judge::checks::is_of_shop;
@@ -32,10 +31,12 @@ use crate::deciding::objective_result::ObjectiveResult;
 use crate::deciding::result::{About, kind_of};
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::environment_failures::{EnvironmentFailure, Stopped};
-use crate::measuring::failure_causes::{FailureCause, REQUESTED_ALARM};
+use crate::measuring::failure_causes::REQUESTED_ALARM;
+use crate::measuring::failure_tally::{FailureTally, MainCause};
 use crate::measuring::majority::WriteWithoutMajority;
 use crate::measuring::rollback::Rollback;
 use crate::measuring::statistics::LoadResult;
+use crate::measuring::statistics::Offer;
 use crate::numbers::{count, counted, list, nonzero_counts, rate, times};
 use crate::table::capitalized;
 
@@ -70,16 +71,10 @@ pub(crate) enum Statement<'run> {
     InterruptedBeforeFirstSale,
     /// These two count only the operations that no fault disturbed.
     MostShed {
-        shed: u64,
-        offered: u64,
+        offer: Offer,
         has_faults: bool,
-        operations_per_second: f64,
     },
-    ManyFailed {
-        failed: u64,
-        all: u64,
-        load: &'run LoadResult,
-    },
+    ManyFailed(FailureTally),
     /// `fault` began with the fewest in flight. Without faults, the peak counts.
     TooFewInFlight {
         fault: Option<usize>,
@@ -217,23 +212,24 @@ impl fmt::Display for Statement<'_> {
                               fewer buyers (load.buyers)";
                 write!(out, "Nothing was sold in the measurement window ({orders}), so the run did not test selling. {remedy}.")
             }
-            Self::MostShed { shed, offered, has_faults, operations_per_second } => write!(
+            Self::MostShed { offer, has_faults } => write!(
                 out,
                 "{}{} of {} operations were shed because every client was busy, and a run \
-                 needs to send at least half of its load. Operations of all kinds were answered at {}, so try a lower --rate. \
+                 needs to send at least half of its load. The clients managed to send {}, so try a lower --rate. \
                  More --clients help only if the cluster has room to spare.",
                 if *has_faults { "While no fault was active, " } else { "" },
-                count(*shed),
-                count(*offered),
-                rate(*operations_per_second)
+                // An operation is shed a little after it was due, so the two counts do not cover quite the same seconds.
+                count(offer.shed.min(offer.offered)),
+                count(offer.offered),
+                rate(offer.sent_per_second())
             ),
-            Self::ManyFailed { failed, all, load } => write!(
+            Self::ManyFailed(tally) => write!(
                 out,
                 "While no fault was active, {} of {} operations failed{}, so the checks and the figures cover only the rest. Fix the cause \
                  of these errors, or lower the load.",
-                count(*failed),
-                count(*all),
-                most_often_without_fault(load)
+                count(tally.outcomes().failed()),
+                count(tally.outcomes().ended()),
+                most_often(tally)
             ),
             Self::TooFewInFlight { fault, in_flight, minimum, unit } => {
                 let when = fault.map_or_else(|| "At the peak".to_owned(), |fault| format!("When fault {fault} began"));
@@ -276,33 +272,15 @@ impl fmt::Display for Stopped<'_> {
     }
 }
 
-/// What follows a count of the failures outside faults. Those that a fault explains may be far more, and have another cause.
-fn most_often_without_fault(load: &LoadResult) -> String {
-    let unexplained = || load.failures.iter().filter(|group| group.fault.is_none());
-    let failed_by = |cause| unexplained().filter(|group| group.cause == cause).map(|group| group.operations).sum::<u64>();
-    match unexplained().max_by_key(|group| (failed_by(group.cause), group.operations)) {
-        Some(group) => format!(", most often with \"{}\"", group.example),
-        None => String::new(),
-    }
-}
-
-/// What follows a count of failures: the most common error, and its cause where its text would mislead.
-pub(crate) fn most_often(load: &LoadResult) -> String {
-    let Some(error) = load.main_error() else { return String::new() };
-    let groups = || load.failures.iter().filter(|group| group.example.ends_with(error));
-    let failed_by = |cause| load.failures.iter().filter(|group| group.cause == cause).map(|group| group.operations).sum::<u64>();
-    let with = if load.failed_operations == 1 { "with" } else { "most often with" };
-    // The text would only name a socket or a port.
-    match load.failures.iter().map(|group| group.cause).max_by_key(|cause| failed_by(*cause)) {
-        Some(FailureCause::Down) => return format!(", {with} a member that was down"),
-        Some(FailureCause::NoMember) => return format!(", {with} no member reachable"),
-        _ => {}
-    }
-    // The recorded text is the same for a request that never reached etcd.
-    if matches!(CallOutcome::lost(), CallOutcome::Unknown { message, .. } if error.ends_with(message.as_str())) {
-        return format!(", {with} a request or response that a fault dropped");
-    }
-    let is_on_purpose = groups().map(|group| group.cause).dedup().eq([FailureCause::RequestedAlarm]);
-    let cause = if is_on_purpose { format!(" ({REQUESTED_ALARM})") } else { String::new() };
-    format!(", {with} \"{error}\"{cause}")
+/// What follows a count of failures: the most common error, or its cause where its text would mislead.
+pub(crate) fn most_often(tally: &FailureTally) -> String {
+    let cause = match tally.main_cause() {
+        None => return String::new(),
+        Some(MainCause::MemberDown) => "a member that was down".to_owned(),
+        Some(MainCause::NoMember) => "no member reachable".to_owned(),
+        Some(MainCause::Dropped) => "a request or response that a fault dropped".to_owned(),
+        Some(MainCause::RequestedAlarm(error)) => format!("\"{error}\" ({REQUESTED_ALARM})"),
+        Some(MainCause::Error(error)) => format!("\"{error}\""),
+    };
+    format!(", {} {cause}", if tally.outcomes().failed() == 1 { "with" } else { "most often with" })
 }

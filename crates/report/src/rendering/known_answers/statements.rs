@@ -21,6 +21,7 @@ use crate::deciding::statement::requests::Gap;
 use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::coverage::Guarantee;
+use crate::measuring::failure_tally::MainCause;
 use crate::measuring::orders::OrderCounts;
 use crate::rendering::findings::Verbosity;
 use crate::rendering::matrix::MatrixRow;
@@ -163,7 +164,7 @@ fn assert_statements_agree(run: &Run, mix: &[Purpose]) {
     assert!(availability.read_outage.is_some() || !has_reads, "{text}");
     assert_eq!(text.contains("no request failed"), load.failed_operations == 0, "{text}");
     assert_eq!(text.contains("most often with"), load.failed_operations > 1, "{text}");
-    assert_eq!(crate::deciding::statement::most_often(load).starts_with(", with "), load.failed_operations == 1, "{text}");
+    assert_eq!(crate::deciding::statement::most_often(&load.failure_tally).starts_with(", with "), load.failed_operations == 1, "{text}");
     assert_eq!(load.attempts.is_some(), mix.contains(&Purpose::Update) || mix.contains(&Purpose::Purchase), "{text}");
     let untested = result.coverage.summary().unwrap_or_default();
     let unused = untested.split('.').find(|sentence| sentence.contains("did not exercise")).unwrap_or_default();
@@ -262,7 +263,19 @@ fn the_same_error_at_two_members_counts_as_one() {
     for (outcome, times) in [(timeout(), 3), (refused("m2"), 2), (refused("m3"), 2)] {
         (0..times).for_each(|_| history.query(Purpose::Put, MS, 2 * MS, std::slice::from_ref(&outcome)));
     }
-    assert_eq!(history.into_run().report.result.load.main_error(), Some("Connection refused"));
+    assert_eq!(history.into_run().report.result.load.failure_tally.main_cause(), Some(&MainCause::Error("Connection refused".to_owned())));
+}
+
+#[test]
+fn failures_away_from_faults_have_their_own_cause() {
+    let mut history = History::lasting(20_000 * MS);
+    history.fault(0, 2_000 * MS);
+    (0..50).for_each(|_| history.query(Purpose::Put, 500 * MS, 501 * MS, &[failure("Unavailable", "etcdserver: no leader")]));
+    (0..5).for_each(|_| history.query(Purpose::Put, 15_000 * MS, 15_001 * MS, &[failure("Internal", "bad luck")]));
+    let report = history.into_run().report;
+    let tallies = [report.result.load.failure_tally, report.statistics.undisturbed()];
+    let causes = [(55, "etcdserver: no leader"), (5, "bad luck")].map(|(failed, error)| (failed, Some(MainCause::Error(error.to_owned()))));
+    assert_eq!(tallies.map(|tally| (tally.outcomes().failed(), tally.main_cause().cloned())), causes);
 }
 
 #[test]
