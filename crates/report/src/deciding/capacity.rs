@@ -189,6 +189,7 @@ pub(crate) fn result(
             attempts_lost_share: statistics.attempts_lost_share(),
             members_on_this_host,
             members: statistics.resources.members().count(),
+            unused_members: statistics.unused_members(),
             slowdown: statistics.impact.as_ref().filter(|_| step.shed > 0).and_then(Slowdown::of),
             ..Pressure::default()
         };

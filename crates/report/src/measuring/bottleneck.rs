@@ -265,6 +265,8 @@ pub struct Pressure {
     pub shares_node_with_member: bool,
     /// How many members there are, with those whose metrics could not be read twice.
     pub members: usize,
+    /// The members to which the load sent nothing.
+    pub unused_members: Vec<String>,
     /// Why ticketcd held operations back, if it did.
     pub slowdown: Option<Slowdown>,
 }
@@ -311,7 +313,7 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         (recorder_wait_share >= RECORDER_WAIT_SHARE).then_some(Limit::Recorder(recorder_wait_share)),
         (queued > 1 && queued as f64 >= QUEUED_SHARE * requests as f64).then_some(Limit::LockQueue { queued, requests }),
         (attempts_lost_share >= ATTEMPTS_LOST_SHARE).then_some(Limit::Conflicts(attempts_lost_share)),
-        one_member(&resources.members),
+        one_member(&resources.members, &pressure.unused_members),
         cpu.filter(|cpu| cpu.busy >= PROCESSORS_BUSY_SHARE).map(Limit::HostCpu),
         // CPUs may be idle while a container's limit keeps ticketcd from using them.
         resources.host.as_ref().map(|host| host.own_late_share).filter(|share| *share >= OWN_LATE_SHARE).map(Limit::OwnCpu),
@@ -353,13 +355,15 @@ fn quota(members: &[MemberResources]) -> Option<Limit<'_>> {
 /// A figure of a member, where it was measured.
 type Figure = fn(&MemberResources) -> Option<f64>;
 
-fn one_member(members: &[MemberResources]) -> Option<Limit<'_>> {
+/// A slow follower delays only its own clients, because a write waits for a majority of the members.
+fn one_member<'run>(members: &'run [MemberResources], unused: &[String]) -> Option<Limit<'run>> {
+    let is_waited_for = |member: &MemberResources| member.leads || members.len() < 3 || !unused.contains(&member.name);
     let figures: [(&str, Figure); 2] =
         [("the mean WAL fsync time", |member| member.fsync_ms), ("the p90 status response time", |member| member.status_ms)];
     figures.into_iter().find_map(|(what, figure)| {
         let times = members.iter().filter_map(|member| Some((figure(member)?, member)));
         let ((ms, member), (others_ms, _)) = times.sorted_by(|(one, _), (other, _)| other.total_cmp(one)).next_tuple()?;
-        (ms >= SLOW_MS && ms >= SLOWER * others_ms).then_some(Limit::OneMember { member, what, ms, others_ms })
+        (ms >= SLOW_MS && ms >= SLOWER * others_ms && is_waited_for(member)).then_some(Limit::OneMember { member, what, ms, others_ms })
     })
 }
 
@@ -541,6 +545,9 @@ mod tests {
         assert_limit(&slow(30.0, 0.5, false), &pressed(), LimitKind::OneMember, &["m2, a follower", "mean WAL fsync time is 30 ms"]);
         assert_limit(&slow(1.0, 40.0, true), &pressed(), LimitKind::OneMember, &["m2, the leader", "p90 status response time is 40 ms"]);
         assert_limit(&slow(3.0, 1.5, true), &pressed(), LimitKind::ResponseTime, &[]);
+        let elsewhere = Pressure { unused_members: vec!["m2".to_owned()], ..pressed() };
+        assert_limit(&slow(30.0, 0.5, false), &elsewhere, LimitKind::ResponseTime, &[]);
+        assert_limit(&slow(30.0, 0.5, true), &elsewhere, LimitKind::OneMember, &["m2, the leader"]);
     }
 
     #[test]

@@ -157,9 +157,23 @@ impl Evidence<'_> {
         // A slow disk makes few fsyncs, so a short fault can vanish in the percentiles of the whole load.
         let faults = (0..timeline.faults.len()).filter_map(|index| timeline.during(index)).take(FAULTS_MAX);
         let windows: Vec<Window> = timeline.load().into_iter().chain(faults).collect();
-        let disks = windows.iter().flat_map(|window| slow_disks(&self.statistics.resources.as_evidence(window, timeline).members, window));
-        let responses = windows.iter().flat_map(|window| self.slow_responses(window));
-        let mut remarks = disks.chain(responses).unique_by(Remark::members).collect_vec();
+        let [mut disks, mut responses] = [Vec::new(), Vec::new()];
+        for window in &windows {
+            let slow = slow_disks(&self.statistics.resources.as_evidence(window, timeline).members, window);
+            // A slow disk explains slow responses only at the same time.
+            let is_unexplained = |remark: &Remark| slow.iter().all(|disk| disk.members() != remark.members());
+            let unexplained = self.slow_responses(window).into_iter().filter(is_unexplained).collect_vec();
+            responses.extend(unexplained);
+            disks.extend(slow);
+        }
+        // A disk that was slow during a fault may have raised the member's latencies over the whole load.
+        let is_from_disk = |remark: &Remark| {
+            matches!(remark, Remark::SlowResponses { outlier: Outlier { fault: None, .. }, .. })
+                && disks.iter().any(|disk| disk.members() == remark.members())
+        };
+        responses.retain(|remark| !is_from_disk(remark));
+        let mut remarks =
+            disks.into_iter().unique_by(Remark::members).chain(responses.into_iter().unique_by(Remark::members)).collect_vec();
         remarks.extend(RECOMMENDED_MS.into_iter().filter_map(|(write, limit)| above_advice(members, write, limit)));
         remarks.extend(disk_stall(members));
         remarks.extend(database_growth(members));

@@ -427,6 +427,12 @@ impl Statistics {
         self.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0)
     }
 
+    /// The members to which the load sent nothing. None of them if it is not known where the load went, as behind a web shop.
+    pub(crate) fn unused_members(&self) -> Vec<String> {
+        let is_unused = |member: &MemberIndex| !self.serving_members.is_empty() && !self.serving_members.contains(member);
+        self.resources.members().filter(is_unused).map(MemberIndex::name).collect()
+    }
+
     /// How late operations began.
     pub fn start_lateness(&self) -> Option<StartLateness> {
         StartLateness::of(&self.samples, self.load.iter().map(|sample| sample.waited_for_buyer).sum())

@@ -378,6 +378,20 @@ impl Timeline {
         })
     }
 
+    /// The longest part of the load in which no fault was active or had just been healed. None if no fault met the load.
+    pub(crate) fn longest_calm(&self) -> Option<Window> {
+        let load = self.load().filter(|load| self.disturbed(load.from, load.until, 0))?;
+        let disturbed = |fault: &FaultHistory| Some((fault.from?, fault.until.map_or(Nanos::MAX, |at| at.saturating_add(FOLLOW_ON_TIME))));
+        let mut calm_from = load.from;
+        let mut calm = Vec::new();
+        for (from, until) in self.faults.iter().filter_map(disturbed).sorted().chain([(load.until, load.until)]) {
+            calm.push((calm_from, from.min(load.until)));
+            calm_from = calm_from.max(until);
+        }
+        let (from, until) = calm.into_iter().filter(|(from, until)| from < until).max_by_key(|(from, until)| until - from)?;
+        Some(Window { from, until, ..load })
+    }
+
     /// The part of the load in which the fault at this position was active; none if it was not injected.
     pub(crate) fn during(&self, index: usize) -> Option<Window> {
         let load = self.load()?;

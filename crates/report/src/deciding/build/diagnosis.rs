@@ -12,7 +12,7 @@ use crate::measuring::member_outages::{MemberOutage, OutageState};
 use crate::measuring::member_remarks::{Evidence, MemberRemark};
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::statistics::{LoadResult, Statistics};
-use crate::measuring::windows::FaultResult;
+use crate::measuring::windows::{FaultResult, Window};
 
 /// A load has no bottleneck if more than this share of it came after the sell-out.
 const AFTER_SALE_SHARE_MAX: f64 = 0.25;
@@ -38,7 +38,9 @@ pub(super) struct Diagnosis {
 
 impl Symptoms<'_> {
     pub(super) fn diagnose(&self) -> Diagnosis {
-        let resources = evidence(self.statistics, self.member_outages, self.run.info.testbed.peer_round_trip);
+        let evidence_in = |window| evidence(self.statistics, window, self.member_outages, self.run.info.testbed.peer_round_trip);
+        let timeline = &self.statistics.timeline;
+        let resources = evidence_in(timeline.load());
         let operation = self.main_line().map(|line| line.operation);
         let members = Evidence {
             statistics: self.statistics,
@@ -53,7 +55,11 @@ impl Symptoms<'_> {
         let is_mostly_sale = self.load.seconds_after_sale() <= AFTER_SALE_SHARE_MAX * self.load.seconds;
         Diagnosis {
             limited_by: if is_own_load && is_mostly_sale {
-                bottleneck::decide(&resources, &self.pressure())
+                let pressure = self.pressure();
+                // An open-loop load is found too heavy by the time away from faults, so the reason must come from that time too.
+                let is_open_loop = self.run.terms().is_some_and(|terms| !terms.arrivals.is_closed());
+                let calm = timeline.longest_calm().filter(|_| is_open_loop && pressure.demand == Demand::Exceeded);
+                bottleneck::decide(calm.map(|calm| evidence_in(Some(calm))).as_ref().unwrap_or(&resources), &pressure)
             } else {
                 LimitResult::default()
             },
@@ -89,6 +95,7 @@ impl Symptoms<'_> {
             members_on_this_host: self.run.info.testbed.members_on_this_host,
             shares_node_with_member: coordinator_shares_node_with_member(&self.run.info.pods),
             members: statistics.resources.members().count(),
+            unused_members: statistics.unused_members(),
             slowdown: statistics.impact.as_ref().and_then(Slowdown::of),
         }
     }
@@ -125,13 +132,18 @@ fn coordinator_shares_node_with_member(pods: &[PodInfo]) -> bool {
     pods.iter().any(|pod| pod.is_member() && pod.node == coordinator.node)
 }
 
-/// The resource usage that a diagnosis of the whole load may rely on. `added_round_trip` is the scenario's latency between members.
-pub(crate) fn evidence(statistics: &Statistics, outages: &[MemberOutage], added_round_trip: Option<RoundTrips>) -> ResourcesResult {
+/// The resource usage that a diagnosis of a part of the load may rely on. `added_round_trip` is the scenario's latency between members.
+pub(crate) fn evidence(
+    statistics: &Statistics,
+    window: Option<Window>,
+    outages: &[MemberOutage],
+    added_round_trip: Option<RoundTrips>,
+) -> ResourcesResult {
     // The owner of an existing cluster may have frozen a member that stopped responding, and its disk would then seem slow.
     let is_existing_cluster = statistics.impact.is_some();
     let silent = outages.iter().filter(|outage| is_existing_cluster && outage.state == OutageState::Unresponsive);
     let silent_members: Vec<_> = silent.map(|outage| outage.member.clone()).collect();
-    let Some(window) = statistics.timeline.load() else { return ResourcesResult::default() };
+    let Some(window) = window else { return ResourcesResult::default() };
     let mut evidence = statistics.resources.as_evidence(&window, &statistics.timeline).without_disks_of(&silent_members);
     // etcd reports a moving average that starts at zero, so its first probe shows only an eighth of the round trip.
     if let Some(added) = added_round_trip {

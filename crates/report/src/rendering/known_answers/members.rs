@@ -497,6 +497,8 @@ fn a_diagnosis_assumes_at_least_the_round_trip_that_the_scenario_added() {
     }
     let mut report = history.into_run().report;
     report.result.peer_round_trip = Some(RoundTrips { shortest_ns: 40 * MS, longest_ns: 80 * MS });
-    let members = evidence(&report.statistics, &report.result.member_outages, report.result.peer_round_trip).members;
+    let members =
+        evidence(&report.statistics, report.statistics.timeline.load(), &report.result.member_outages, report.result.peer_round_trip)
+            .members;
     assert_eq!(Vec::from_iter(members.iter().map(|member| member.peer_round_trip_ms)), [Some(40.0), Some(60.0)]);
 }
