@@ -59,6 +59,8 @@ pub(crate) struct Fault<'run> {
     pub(crate) recovery: Option<Recovery>,
     pub(crate) has_recovered_slowly: bool,
     pub(crate) failed_operations: Option<u64>,
+    /// The operations that were never sent in its time. They harm buyers as much as those that failed.
+    pub(crate) shed_operations: u64,
     /// Whether it was injected but tested nothing.
     pub(crate) is_idle: bool,
     /// What was done, or why nothing was.
@@ -155,6 +157,7 @@ impl<'run> Fault<'run> {
             recovery: fault.recovery,
             has_recovered_slowly: false,
             failed_operations: fault.failed_operations,
+            shed_operations: fault.shed_operations,
             is_idle: fault.untested.is_some(),
             what_happened: trouble.unwrap_or(&fault.what_happened),
             effects: &fault.effects,

@@ -149,6 +149,13 @@ pub(crate) struct Details<'run> {
     pub(crate) lease_expiry: Option<LeaseExpiry>,
 }
 
+impl Failures {
+    /// The share of the operations that failed or were never sent, if any were never sent. The error rate alone would hide those.
+    pub(crate) fn unserved_share(&self) -> Option<f64> {
+        (self.shed > 0).then(|| (self.failed as f64 + self.shed as f64) / (self.ended as f64 + self.shed as f64))
+    }
+}
+
 impl<'run> Facts<'run> {
     /// Whether any operation was due in the measurement window. Without one, the facts in this file are empty.
     pub(crate) fn has_load(self) -> bool {

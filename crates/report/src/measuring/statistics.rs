@@ -371,6 +371,22 @@ impl Statistics {
         FailureTally::of(self.samples.iter(), &self.failure_log(), self.is_undisturbed())
     }
 
+    /// For each fault, the operations that were shed in its time. One that met several faults counts for the latest.
+    pub(crate) fn shed_by_fault(&self) -> Vec<u64> {
+        let mut shed = vec![0; self.timeline.faults.len()];
+        // This spares a healthy run a pass over its operations.
+        if shed.is_empty() || self.counts.shed == 0 {
+            return shed;
+        }
+        for sample in self.samples.iter().filter(|sample| sample.is_load() && sample.outcome == Outcome::Shed) {
+            let near = self.timeline.active(sample.due.saturating_sub(FOLLOW_ON_TIME), sample.due);
+            if let Some((index, _)) = near.max_by_key(|(_, fault)| fault.from) {
+                shed[index] += 1;
+            }
+        }
+        shed
+    }
+
     fn failure_log(&self) -> FailureLog<'_> {
         FailureLog { failed: &self.failed_operations, errors: &self.errors, timeline: &self.timeline }
     }

@@ -76,6 +76,8 @@ pub struct FaultResult {
     pub stall: Option<String>,
     /// Failed operations for which this fault is the likeliest cause. No operation is counted under two faults.
     pub failed_operations: Option<u64>,
+    /// Operations that were never sent, because every client was busy while it was active or just after it was healed.
+    pub shed_operations: u64,
     /// What was done and what it visibly caused, in order of time.
     pub events: Vec<FaultEventResult>,
     /// What was done, in words.

@@ -48,7 +48,7 @@ pub(crate) fn fault_table(faults: &Faults<'_>, shown: FaultColumns) -> Table {
     let has_slow_recovery = listed.iter().any(|fault| fault.has_recovered_slowly);
     // The shorter heading makes room, so that the table still fits 100 columns.
     let in_flight = if has_slow_recovery { "#in flight" } else { &format!("#{}s in flight", unit.noun) };
-    let columns: [Column<'_>; 9] = [
+    let columns: [Column<'_>; 10] = [
         ("#sold by then", is_by_sales, &|fault| fault.tickets_sold.map(count)),
         ("#into load", !is_by_sales && shown.load_began.is_some(), &|fault| Some(seconds(fault.start_seconds? - shown.load_began?))),
         ("#at", !is_by_sales && shown.load_began.is_none(), &|fault| fault.start_seconds.map(seconds)),
@@ -57,6 +57,7 @@ pub(crate) fn fault_table(faults: &Faults<'_>, shown: FaultColumns) -> Table {
         ("#without leader", !shown.omits_time_without_leader, &|fault| fault.without_leader.map(Outage::length)),
         ("#write outage", true, &write_outage),
         ("#recovery", has_slow_recovery, &|fault| Some(fault.recovery?.figure().in_cell())),
+        ("#shed", listed.iter().any(|fault| fault.shed_operations > 0), &|fault| Some(count(fault.shed_operations))),
         ("#failed operations", true, &|fault| fault.failed_operations.map(count)),
     ];
     let columns = columns.iter().filter(|(_, is_shown, _)| *is_shown);

@@ -237,6 +237,7 @@ fn load(run: &Run<'_>, statistics: &Statistics, settling: Option<&Settling>) -> 
 fn faults(statistics: &Statistics) -> Vec<FaultResult> {
     let timeline = &statistics.timeline;
     let failed_operations = statistics.failed_operations.by_fault(timeline);
+    let shed_operations = statistics.shed_by_fault();
     let own_share = statistics.outages.by_fault(timeline, Charge::Share);
     let in_full = statistics.outages.by_fault(timeline, Charge::InFull);
     let describe = |(index, fault): (usize, &FaultHistory)| {
@@ -248,6 +249,7 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
             availability: own_share[index].clone(),
             availability_during: if in_full[index] == own_share[index] { None } else { in_full[index].clone() },
             failed_operations: fault.from.map(|_| failed_operations[index]),
+            shed_operations: shed_operations[index],
             start_seconds: fault.from.map(|from| timeline.seconds(from)),
             end_seconds: fault.until.map(|until| timeline.seconds(until)),
             without_sales_seconds: fault.from.and_then(|from| series::without_sales(&statistics.sales, from, fault.until)),

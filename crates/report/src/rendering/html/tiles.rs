@@ -171,7 +171,11 @@ fn errors(facts: Facts<'_>) -> Tile {
     let value = failures.share.map_or_else(|| "–".to_owned(), precise_percent);
     // Errors violate no guarantee, but a green verdict must not hide them.
     let class = if facts.series().has_unserved { ERRORS } else { "" };
-    Tile { class, ..Tile::new("Error rate", value, clauses.join("; ")).showing(Metric::FailedShare) }
+    let tile = match failures.unserved_share() {
+        Some(share) => Tile::new("Failed or shed", precise_percent(share), clauses.join("; ")),
+        None => Tile::new("Error rate", value, clauses.join("; ")).showing(Metric::FailedShare),
+    };
+    Tile { class, ..tile }
 }
 
 fn latency(facts: Facts<'_>) -> Option<Tile> {
