@@ -29,8 +29,6 @@ type Column<'table> = (&'table str, bool, &'table dyn Fn(&Fault<'_>) -> Option<S
 /// What differs between the tables of a short and of a full summary.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct FaultColumns {
-    /// Set if times count from the start of the load, like a fault's `at`. Otherwise they count from the start of the run.
-    pub(crate) load_began: Option<f64>,
     pub(crate) omits_time_without_leader: bool,
 }
 
@@ -48,10 +46,9 @@ pub(crate) fn fault_table(faults: &Faults<'_>, shown: FaultColumns) -> Table {
     let has_slow_recovery = listed.iter().any(|fault| fault.has_recovered_slowly);
     // The shorter heading makes room, so that the table still fits 100 columns.
     let in_flight = if has_slow_recovery { "#in flight" } else { &format!("#{}s in flight", unit.noun) };
-    let columns: [Column<'_>; 10] = [
+    let columns: [Column<'_>; 9] = [
         ("#sold by then", is_by_sales, &|fault| fault.tickets_sold.map(count)),
-        ("#into load", !is_by_sales && shown.load_began.is_some(), &|fault| Some(seconds(fault.start_seconds? - shown.load_began?))),
-        ("#at", !is_by_sales && shown.load_began.is_none(), &|fault| fault.start_seconds.map(seconds)),
+        ("#at", !is_by_sales, &|fault| fault.start_seconds.map(seconds)),
         ("#took", has_maintenance, &|fault| fault.step.filter(|(took, _)| *took > 0.0).map(|(took, _)| milliseconds(took * 1e3))),
         (in_flight, true, &|fault| fault.in_flight.map(unit.count).map(count)),
         ("#without leader", !shown.omits_time_without_leader, &|fault| fault.without_leader.map(Outage::length)),

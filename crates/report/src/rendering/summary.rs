@@ -510,15 +510,10 @@ impl<'run> Summary<'run> {
         if self.omits_fault_table() {
             return;
         }
-        // The times in the explanation of a violation or an incident count from the start of the run.
-        let has_other_times = self.facts.judgement().verdict == RunVerdict::Violation || !self.facts.incidents().is_empty();
         let began = self.facts.offer().from_seconds;
-        let columns = FaultColumns {
-            load_began: (self.says_things_once && !has_other_times).then_some(began),
-            omits_time_without_leader: self.says_things_once && self.facts.is_sale(),
-        };
+        let columns = FaultColumns { omits_time_without_leader: self.says_things_once && self.facts.is_sale() };
         self.blocks.extend(spaced_table(fault_table(&self.faults, columns)));
-        let explains_times = began > 0.0 && columns.load_began.is_none() && !self.faults.is_timed_by_sales;
+        let explains_times = began > 0.0 && !self.faults.is_timed_by_sales;
         if explains_times && listed(&self.faults).iter().any(|fault| fault.start_seconds.is_some()) {
             self.line("  ", &format!("Times count from the start of the run. The measurement began at {}.", seconds(began)));
         }
