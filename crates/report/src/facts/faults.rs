@@ -260,12 +260,11 @@ impl<'run> Facts<'run> {
     /// The longest time for which a fault kept the shop from selling, in seconds.
     pub fn longest_pause_of_sales(self) -> Option<f64> {
         let result = self.result;
-        // A pause is measured from one sale to the next, which would miss one that lasted until the end.
-        if result.availability.as_ref()?.whole.write_outage.is_some_and(|outage| outage.is_lower_bound) {
-            return None;
-        }
         // A slow link stops nothing, so a pause during that fault is only the time that the buyers take to think.
-        let outages = result.faults.iter().filter(|fault| fault.kind != FaultKind::Latency);
-        outages.filter_map(|fault| fault.without_sales_seconds).max_by(f64::total_cmp)
+        let faults = result.faults.iter().filter(|fault| fault.kind != FaultKind::Latency);
+        // Unlike the time between two sales, a write outage leaves out the time in which nobody tried to buy.
+        let outages: Vec<Outage> = faults.filter_map(|fault| fault.availability.as_ref()?.write_outage).collect();
+        let have_ended = outages.iter().all(|outage| !outage.is_lower_bound);
+        outages.iter().map(|outage| outage.seconds).max_by(f64::total_cmp).filter(|_| have_ended)
     }
 }
