@@ -8,7 +8,8 @@ use clap::{CommandFactory as _, Parser as _};
 use insta::assert_snapshot;
 use ticketcd::cli::Cli;
 use ticketcd::scenario::types::Pinning;
-use ticketcd_base::settings::metric::Unit;
+use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::period::Period;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{Purpose, RejectionCause};
 use ticketcd_history::run_info::{EtcdInfo, MemberInfo, RunInfo};
@@ -16,10 +17,12 @@ use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_report::availability::{AvailabilityResult, LoadAvailability, Outage};
 use ticketcd_report::bottleneck::{LimitKind, LimitResult};
 use ticketcd_report::build::describe;
+use ticketcd_report::figure::Figure;
 use ticketcd_report::in_flight::InFlight;
 use ticketcd_report::latency::{Clock, LatencyLine, Statistic, Timed};
 use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting};
 use ticketcd_report::objectives::{ObjectiveOutcome, ObjectiveResult};
+use ticketcd_report::orders::OrderCounts;
 use ticketcd_report::result::TicketsResult;
 use ticketcd_report::statistics::{FairnessResult, LoadResult, RejectedOrders, WarmUpResult};
 use ticketcd_report::windows::FaultResult;
@@ -128,6 +131,7 @@ fn whole_run() -> RunResult {
             RejectedOrders { cause: RejectionCause::RefusedByEtcd, orders: 6 },
         ],
         unknown: 17,
+        order_outcomes: Some(OrderCounts { sold: 4_718, sold_out: 1_158, gave_up: 61, failed: 63, ..OrderCounts::default() }),
         members: Some(Pinning::Failover),
         began_seconds: 4.2,
         warm_up: WarmUpResult { sold: 412, cancelled: 0 },
@@ -151,6 +155,7 @@ fn whole_run() -> RunResult {
         instances: Vec::new(),
         events: Vec::new(),
         failed_operations: None,
+        shed_operations: 0,
         availability: Some(cost.clone()),
         in_flight: Some(InFlight { orders: 1_890, transactions: 1_204, requests: 1_777 }),
         requests_met: Some(3_410),
@@ -184,6 +189,7 @@ fn whole_run() -> RunResult {
         unit: Unit::Milliseconds,
         outcome: ObjectiveOutcome::Met,
         sentence: "purchase.response.p99 was 19 ms; required: below 250 ms".to_owned(),
+        sentence_without_caveat: None,
     };
     RunResult {
         verdict: RunVerdict::Pass,
@@ -284,11 +290,19 @@ fn lists() {
 #[test]
 fn a_matrix() {
     let fairness = FairnessResult { buyers_tried: 64, buyers_served: 31, largest_share: Some(0.175) };
+    let line = &whole_run().latency[0];
+    let latency = |statistic| (Metric::Latency { operation: line.operation, clock: line.clock, statistic }, line.figure(statistic).value);
+    let figures = |purchases_per_second| {
+        let rates = [(Metric::PurchasesPerSecond, purchases_per_second), (Metric::OperationsPerSecond, 600.0), (Metric::ShedShare, 0.0)];
+        let all = rates.into_iter().chain([Statistic::P50, Statistic::P95, Statistic::P99].map(latency));
+        all.map(|(metric, value)| (metric, Period::Steady, Figure::exact(value, metric.unit())))
+    };
     let row = |strategy: &str, sold, conflict| MatrixRow {
         variant: strategy.to_owned(),
         ..MatrixRow::new(
             &RunResult {
                 strategy: strategy.into(),
+                figures: figures(sold as f64 / 5.0).collect(),
                 load: LoadResult {
                     sold,
                     sold_out: 0,

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use itertools::Itertools as _;
 use regex::Regex;
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::ticketcd;
@@ -67,4 +68,59 @@ fn a_matrix_and_the_comparison_of_its_runs_keep_their_outputs() {
     let directory = copy_of("stored_runs/matrix");
     let comparison = printed(&directory, &["compare", "--verbose", "--gate=20%", "run/buyers-2", "--", "run/buyers-4"]);
     insta::assert_snapshot!("matrix", format!("== compare\n{comparison}\n{}", written(&directory)));
+}
+
+fn edit_json(path: &Path, edit: impl FnOnce(&mut Value)) {
+    let mut content = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
+    edit(&mut content);
+    fs::write(path, content.to_string()).unwrap();
+}
+
+fn remove(object: &mut Value, fields: &[&str]) {
+    fields.iter().for_each(|field| drop(object.as_object_mut().unwrap().remove(*field).unwrap()));
+}
+
+#[test]
+fn old_results_compare_as_their_new_ones_do_and_stay_as_they_are() {
+    let directory = copy_of("stored_runs/matrix");
+    let compare = || printed(&directory, &["compare", "--verbose", "run/buyers-2", "--", "run/buyers-4"]);
+    let stored = || fs::read_to_string(directory.path().join("run/buyers-2/result.json")).unwrap();
+    let old = stored();
+    assert!(!old.contains("\"figures\""));
+    let of_old = compare();
+    assert!(of_old.contains("p99") && stored() == old, "{of_old}");
+    for run in ["run/buyers-2", "run/buyers-4"] {
+        ticketcd(&["report", run]).current_dir(&directory).run().expect_code(0);
+        fs::remove_file(directory.path().join(run).join("history.zst")).unwrap();
+    }
+    assert_eq!(compare(), of_old);
+}
+
+#[test]
+fn an_old_result_without_its_history_is_refused_with_the_cause() {
+    let directory = copy_of("stored_runs/matrix");
+    fs::remove_file(directory.path().join("run/buyers-2/history.zst")).unwrap();
+    let refused = ticketcd(&["compare", "run/buyers-2", "--", "run/buyers-4"]).current_dir(&directory).run().expect_code(64);
+    let error = refused.stderr.split_whitespace().join(" ");
+    assert!(error.contains("buyers-2/result.json was written by another version") && error.contains("history.zst"), "{error}");
+}
+
+#[test]
+fn a_matrix_and_results_that_lack_later_fields_give_the_same_pages() {
+    let pages = |directory: &TempDir| (written(directory), fs::read_to_string(directory.path().join("run/index.html")).unwrap());
+    let directory = copy_of("stored_runs/matrix");
+    edit_json(&directory.path().join("run/matrix.json"), |matrix| {
+        remove(matrix, &["repetitions"]);
+        for row in matrix["rows"].as_array_mut().unwrap() {
+            remove(row, &["figures", "limited_by", "failed", "timed", "operations", "p95_ms", "processors"]);
+        }
+    });
+    edit_json(&directory.path().join("run/buyers-2/result.json"), |result| {
+        remove(result, &["resources", "availability"]);
+        remove(&mut result["load"], &["outcomes", "failures", "fairness"]);
+        result["latency"].as_array_mut().unwrap().iter_mut().for_each(|line| remove(line, &["mean_ms", "unmeasured"]));
+    });
+    let (of_matrix, index) = pages(&directory);
+    assert!(index.contains("buyers-2/report.html"), "{index}");
+    assert_eq!((of_matrix, index), pages(&copy_of("stored_runs/matrix")));
 }
