@@ -100,7 +100,8 @@ fn old_results_compare_as_their_new_ones_do_and_stay_as_they_are() {
 fn an_old_result_without_its_history_is_refused_with_the_cause() {
     let directory = copy_of("stored_runs/matrix");
     fs::remove_file(directory.path().join("run/buyers-2/history.zst")).unwrap();
-    let refused = ticketcd(&["compare", "run/buyers-2", "--", "run/buyers-4"]).current_dir(&directory).run().expect_code(64);
+    let refused = ticketcd(&["compare", "run/buyers-2", "--", "run/buyers-4"]).current_dir(&directory).run();
+    refused.expect_code(64);
     let error = refused.stderr.split_whitespace().join(" ");
     assert!(error.contains("buyers-2/result.json was written by another version") && error.contains("history.zst"), "{error}");
 }

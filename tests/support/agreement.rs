@@ -102,10 +102,7 @@ fn counts(result: &RunResult) -> Rules {
     vec![
         ("the outcomes add up to the operations", (outcomes.due(), outcomes.ended()) == (load.offered, load.achieved)),
         ("the outcomes of orders add up to the orders", parts.iter().sum::<u64>() == load.orders() && orders.sold == load.sold),
-        (
-            "failed orders are failed operations",
-            orders.all_failed() <= outcomes.failed() && load.failed_operations == Some(outcomes.failed()),
-        ),
+        ("failed orders are failed operations", orders.all_failed() <= outcomes.failed() && load.failed_operations == outcomes.failed()),
         ("no failure is counted twice", by_fault.max(load.failures.iter().map(|group| group.operations).sum()) <= outcomes.failed()),
         ("the rate of sales is their count over the duration", is_rate(load.purchases_per_second, load.sold_in_time())),
         ("the throughput is its count over the duration", is_rate(load.operations_per_second, load.rated_successes())),

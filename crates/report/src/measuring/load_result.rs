@@ -1,8 +1,5 @@
 //! The `load` section of `result.json`: how much load there was, and what became of it.
 
-use std::cmp::Reverse;
-
-use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

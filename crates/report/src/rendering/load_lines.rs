@@ -415,6 +415,7 @@ mod tests {
 
     use super::*;
     use crate::deciding::result::{RunResult, TicketsResult};
+    use crate::measuring::failure_tally::FailureTally;
     use crate::measuring::in_flight::InFlight;
     use crate::measuring::orders::OrderCounts;
     use crate::measuring::statistics::LoadResult;
@@ -448,7 +449,8 @@ mod tests {
     fn orders_and_failures_add_up_and_a_declined_order_is_no_failure() {
         let order_outcomes = Some(OrderCounts { sold: 100, sold_out: 58, declined: 6, failed: 45, ..OrderCounts::default() });
         let orders = LoadResult { sold: 100, sold_out: 58, rejected: 46, unknown: 5, order_outcomes, ..LoadResult::default() };
-        let load = LoadResult { achieved: 604, failed: 10, failed_operations: 55, ..orders };
+        let load =
+            LoadResult { achieved: 604, failed: 10, failed_operations: 55, failure_tally: FailureTally::made_up(55, 604, None), ..orders };
         assert_eq!(of_load(&load, "Orders"), "209 = 100 sold + 58 sold out + 6 declined + 45 failed");
         assert_eq!(of_load(&load, "Failed"), "55 of 604 operations = 45 orders + 10 other operations");
         assert_eq!(of_load(&load, "Unknown"), "5 failed orders got no clear response and may have been carried out");
@@ -464,7 +466,13 @@ mod tests {
             tickets::line(Facts::from(&held)).unwrap(),
             "83 of 210 sold, net of cancellations; reservations caused temporary sell-outs"
         );
-        let benchmark = LoadResult { achieved: 90, failed_operations: 2, shed: 10, ..LoadResult::default() };
+        let benchmark = LoadResult {
+            achieved: 90,
+            failed_operations: 2,
+            failure_tally: FailureTally::made_up(2, 90, None),
+            shed: 10,
+            ..LoadResult::default()
+        };
         assert_eq!(
             [of_load(&benchmark, "Operations")],
             ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]

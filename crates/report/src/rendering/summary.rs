@@ -126,7 +126,7 @@ pub fn story<'run>(facts: impl Into<Facts<'run>>, screen: Screen) -> String {
     summary.verdict(&conclusion);
     for cause in &conclusion.causes {
         summary.blocks.push(Block::Gap);
-        summary.anomaly(cause.example);
+        summary.anomaly(cause.example, conclusion.stated_meaning.as_ref());
         summary.blocks.push(Block::Paragraph(how_often(cause.group)));
     }
     summary.blocks.push(Block::Gap);
@@ -414,7 +414,7 @@ impl<'run> Summary<'run> {
         let is_terminal = self.format == Format::Terminal;
         for cause @ Cause { finding, group, example } in &conclusion.causes {
             self.blocks.push(Block::Gap);
-            self.anomaly(example);
+            self.anomaly(example, conclusion.stated_meaning.as_ref());
             let log = self.facts.log_location(cause).map(|log| format!("See {log} in the run directory."));
             self.blocks.push(Block::Paragraph(log.unwrap_or_else(|| frequency(finding, group))));
             let bug = group.known_bug.as_deref().and_then(KnownBug::named).filter(|_| is_terminal);
@@ -427,10 +427,11 @@ impl<'run> Summary<'run> {
     }
 
     /// An anomaly in a few sentences, with its table of steps. A terminal also shows its sequence diagram.
-    fn anomaly(&mut self, anomaly: &Anomaly) {
+    fn anomaly(&mut self, anomaly: &Anomaly, stated: Option<&String>) {
         let (sentences, diagram) =
             if self.format == Format::Terminal { (usize::MAX, diagram(anomaly)) } else { (SENTENCES_MAX, String::new()) };
-        self.blocks.extend(short_sentences(anomaly).into_iter().take(sentences).map(Block::Paragraph));
+        let new = short_sentences(anomaly).into_iter().filter(|sentence| Some(sentence) != stated);
+        self.blocks.extend(new.take(sentences).map(Block::Paragraph));
         if let Some(steps) = anomaly.table.as_ref().map(anomaly_table::steps).filter(|steps| !steps.is_empty()) {
             self.blocks.extend([Block::Gap, Block::Table(steps, 4), Block::Gap]);
         }
@@ -444,7 +445,7 @@ impl<'run> Summary<'run> {
         }
         for warning in self.facts.warnings() {
             self.blocks.push(Block::Verbatim(format!("**Warning: {}**\n\n", plain(&group_title(warning.group)))));
-            self.anomaly(warning.example);
+            self.anomaly(warning.example, None);
             self.blocks.push(Block::Labelled("Fix", warning.fix().to_owned()));
         }
     }

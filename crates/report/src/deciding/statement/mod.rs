@@ -15,7 +15,6 @@ pub(crate) mod web_shop;
 
 use std::fmt;
 
-use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::annotation::RejectionCause;
 use ticketcd_history::event::LoadStopped;

@@ -60,6 +60,8 @@ pub(super) fn conclude<'run>(
         Some(crash) => format!("{store} crashed: {crash}"),
         None => format!("{store} violated a guarantee. {}", first.meaning()),
     };
+    let states_meaning = crash.is_none() && (harms.all().is_none() || guarantee.is_none());
+    let stated_meaning = states_meaning.then(|| first.meaning());
     let (headline, details): (_, Vec<_>) = match (harms.all(), guarantee) {
         (Some(harm), Some(guarantee)) => {
             let crashed = crash.map(|crash| format!("{store} also crashed: {crash}"));
@@ -91,7 +93,7 @@ pub(super) fn conclude<'run>(
     let details = result.rollback.iter().map(|rollback| rollback.sentence()).chain(details);
     let advice = Vec::from_iter(is_new.then(|| REPORT_IT.to_owned()));
     let culprit = Some(Culprit::Store { matches_known_bug: !known.is_empty() });
-    Some(Conclusion { headline, blame, culprit, causes, advice, ..Conclusion::default() }.with_details(details))
+    Some(Conclusion { headline, blame, culprit, stated_meaning, causes, advice, ..Conclusion::default() }.with_details(details))
 }
 
 fn store(result: &RunResult) -> &'static str {

@@ -33,6 +33,8 @@ pub struct Conclusion<'run> {
     /// The scope of a pass, the reasons for another verdict, an interruption, the members that were left out and the waivers. Each
     /// sentence comes with what it is about.
     pub details: Vec<(About, String)>,
+    /// The meaning of the anomaly that the headline states, if it states one.
+    pub(crate) stated_meaning: Option<String>,
     /// Whether the headline says that there was only one buyer.
     pub(crate) mentions_only_buyer: bool,
     /// The causes of a violation. What follows from them is not explained again.

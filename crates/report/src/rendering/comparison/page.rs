@@ -126,6 +126,7 @@ mod tests {
     use super::*;
     use crate::deciding::build::describe;
     use crate::deciding::result::RunResult;
+    use crate::facts::Facts;
     use crate::measuring::series::SecondResult;
 
     #[test]
@@ -135,7 +136,7 @@ mod tests {
         let seconds = [(0, vec![(1_000, 98), (7_000, 1), (9_000, 1)]), (2, vec![(4_000, 1)])];
         let latency = [("purchase.response".to_owned(), seconds.into()), ("search.response".to_owned(), [(1, vec![(5, 5)])].into())];
         let latency = latency.into();
-        assert_eq!(purchases(&result, &latency, 0.5), [Some(1.0), None, Some(4.0)]);
-        assert_eq!(purchases(&result, &latency, 0.99), [Some(7.0), None, Some(4.0)]);
+        assert_eq!(purchases(&Facts::from(&result).series(), &latency, 0.5), [Some(1.0), None, Some(4.0)]);
+        assert_eq!(purchases(&Facts::from(&result).series(), &latency, 0.99), [Some(7.0), None, Some(4.0)]);
     }
 }

@@ -80,6 +80,7 @@ fn result() -> RunResult {
         seconds: 12.0,
         achieved: 2_000,
         failed_operations: 364,
+        failure_tally: crate::measuring::failure_tally::FailureTally::made_up(364, 2_000, None),
         failed_share: Some(0.182),
         ..LoadResult::default()
     };
