@@ -2,15 +2,20 @@
 //!
 //! A download has no deadline, so that it finishes on a slow link too. It fails when the server goes silent, or when several attempts in a
 //! row get no further.
+//!
+//! The client is `ureq`, because `reqwest` hides the status with which a proxy refuses a connection, so that a busy proxy looks like one
+//! that forbids the host. Redirects are followed here, because each host needs its own choice of proxy, and an error must name the host.
 
-use std::cell::Cell;
 use std::io::{ErrorKind, Read as _};
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, SystemTime};
 
-use chrono::{NaiveDateTime, Utc};
+use backon::{BlockingRetryable as _, ExponentialBuilder};
+use httpdate::parse_http_date;
 use ticketcd_base::terminal::note;
 use tokio_rustls::rustls::{self, CertificateError};
 use tokio_util::sync::CancellationToken;
@@ -26,35 +31,40 @@ use super::proxy::ProxySettings;
 
 /// The longest time for a download by apt or pip. Both give up on a silent server by themselves, so this only ends a program that hangs.
 pub(super) const TOOL_DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
-/// Longest times to connect, and until a connected host responds.
-const DIRECT_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(10));
-/// The same through a proxy, which may scan a whole file before it responds.
-const PROXY_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
+const DIRECT_TIMEOUTS: Timeouts =
+    Timeouts { connect: Duration::from_secs(5), response: Duration::from_secs(10), silence: Duration::from_secs(20) };
+/// A proxy may scan a whole file before it sends anything.
+const PROXY_TIMEOUTS: Timeouts =
+    Timeouts { connect: Duration::from_secs(10), response: Duration::from_secs(60), silence: Duration::from_secs(60) };
 /// glibc waits five seconds for each name server that is down before it asks the next one.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long a download that has begun may be silent.
-const STALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// The pause before each further attempt.
-const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(500), Duration::from_secs(2), Duration::from_secs(4)];
+/// The pauses between attempts that get no further.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new().with_min_delay(Duration::from_millis(500)).with_factor(3.0).with_max_times(3);
 /// The longest `Retry-After` that is waited for. If a server asks for more, the next source is likely to be quicker.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
-/// The three forms of an HTTP date (RFC 9110, 5.6.7).
-const DATE_FORMATS: [&str; 3] = ["%a, %d %b %Y %T GMT", "%A, %d-%b-%y %T GMT", "%a %b %e %T %Y"];
 const REDIRECTS_MAX: usize = 10;
 /// How often a waiting download looks for Ctrl-C.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const CHUNK_BYTES: usize = 64 << 10;
 /// Where Go and OpenSSL look for CAs unless `SSL_CERT_DIR` is set, also when `SSL_CERT_FILE` is.
 const SYSTEM_CERTIFICATES: &str = "/etc/ssl/certs";
 
+struct Timeouts {
+    connect: Duration,
+    /// Until a connected host responds.
+    response: Duration,
+    /// How long a download that has begun may be silent.
+    silence: Duration,
+}
+
 /// A server with release archives.
+#[derive(Clone)]
 pub(super) struct Server {
     agent: Agent,
-    proxy: Option<Proxy>,
+    proxy: Option<ProxySettings>,
     /// Why a file of CAs was not read.
     unread_roots: Option<String>,
     /// Whether it has ever responded, which shows that this machine has a network.
-    has_responded: Cell<bool>,
+    has_responded: Arc<AtomicBool>,
 }
 
 impl Server {
@@ -62,52 +72,63 @@ impl Server {
     pub(super) fn at(base_url: &str) -> Result<Self, FetchError> {
         let url: Uri = base_url.parse().map_err(|_| FetchError::NotUrl)?;
         check_encryption(&url)?;
-        let proxy = ProxySettings::of_process().map(|settings| settings.proxy_for(&url)).transpose()?.flatten();
-        let uses_proxy = proxy.as_ref().is_some_and(|proxy| !proxy.is_no_proxy(&url));
-        let (connect_timeout, response_timeout) = if uses_proxy { PROXY_TIMEOUTS } else { DIRECT_TIMEOUTS };
         let (roots, unread_roots) = roots();
         let config = Agent::config_builder()
-            .proxy(proxy.clone())
             .tls_config(TlsConfig::builder().root_certs(roots).build())
             // A redirect must not drop the encryption.
             .https_only(url.scheme_str() == Some("https"))
-            // The client's own errors lack both the host that a redirect led to and the headers of the response.
             .max_redirects(0)
             .http_status_as_error(false)
-            .timeout_resolve(Some(RESOLVE_TIMEOUT))
-            .timeout_connect(Some(connect_timeout))
-            .timeout_recv_response(Some(response_timeout))
-            // It ends the thread of a download that has stalled.
-            .timeout_per_read(Some(response_timeout + STALL_TIMEOUT));
-        Ok(Self { agent: config.build().into(), proxy, unread_roots, has_responded: Cell::new(false) })
+            .timeout_resolve(Some(RESOLVE_TIMEOUT));
+        Ok(Self { agent: config.build().into(), proxy: ProxySettings::of_process(), unread_roots, has_responded: Arc::default() })
     }
 
     /// Downloads a file of at most `limit` bytes. After a failure that may be temporary, it asks for the rest of the file.
     pub(super) fn download(&self, url: &str, limit: u64, interrupted: &CancellationToken) -> Result<Vec<u8>, FetchError> {
         let url: Uri = url.parse().map_err(|_| FetchError::NotUrl)?;
-        let (mut content, mut most_bytes, mut pauses) = (Vec::new(), 0, RETRY_PAUSES.into_iter());
+        // Looking up a name, connecting and pausing cannot be interrupted, so Ctrl-C leaves them behind in a thread.
+        let server = self.clone();
+        let token = interrupted.clone();
+        let worker = thread::spawn(move || server.download_with_retries(&url, limit, &token));
+        while !worker.is_finished() && !interrupted.is_cancelled() {
+            thread::sleep(POLL_INTERVAL);
+        }
+        if interrupted.is_cancelled() {
+            self.agent.clone().shutdown();
+            return Err(FetchError::Interrupted);
+        }
+        worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    /// The backoff starts again whenever an attempt gets further than those before it. That ends, because a file has at most `limit` bytes.
+    fn download_with_retries(&self, url: &Uri, limit: u64, interrupted: &CancellationToken) -> Result<Vec<u8>, FetchError> {
+        let announce = |error: &FetchError| note(format_args!("{}: {error}; trying again", host_of(url)));
+        let mut content = Vec::new();
+        let mut most_bytes = 0;
         loop {
-            let Err(error) = self.attempt(&url, &mut content, limit, interrupted) else { return Ok(content) };
-            if content.len() > most_bytes {
-                (most_bytes, pauses) = (content.len(), RETRY_PAUSES.into_iter());
+            let got_further = |error: &FetchError| error.bytes_received() > most_bytes;
+            let outcome = (|| self.attempt(url, &mut content, limit))
+                .retry(BACKOFF)
+                .when(|error| !interrupted.is_cancelled() && !got_further(error) && self.retry_after(error).is_some())
+                .notify(|error, pause| {
+                    announce(error);
+                    // The backoff's own pause follows, and counts towards the one that the server asks for.
+                    thread::sleep(self.retry_after(error).unwrap_or_default().saturating_sub(pause));
+                })
+                .call();
+            match outcome {
+                Err(error) if got_further(&error) && !interrupted.is_cancelled() => announce(&error),
+                outcome => return outcome.map(|()| content),
             }
-            let Some((requested, usual)) = self.retry_after(&error).zip(pauses.next()) else { return Err(error) };
-            note(format_args!("{}: {error}; trying again", host_of(&url)));
-            let failed = Instant::now();
-            while failed.elapsed() < requested.max(usual) {
-                if interrupted.is_cancelled() {
-                    return Err(FetchError::Interrupted);
-                }
-                std::thread::sleep(POLL_INTERVAL);
-            }
+            most_bytes = content.len();
         }
     }
 
     /// Every attempt begins at the first URL, because the URL that GitHub redirects to expires.
-    fn attempt(&self, first: &Uri, content: &mut Vec<u8>, limit: u64, interrupted: &CancellationToken) -> Result<(), FetchError> {
+    fn attempt(&self, first: &Uri, content: &mut Vec<u8>, limit: u64) -> Result<(), FetchError> {
         let mut url = first.clone();
         for _ in 0..=REDIRECTS_MAX {
-            match self.request(&url, content, limit, interrupted) {
+            match self.request(&url, content, limit) {
                 Ok(None) => return Ok(()),
                 Ok(Some(next)) => url = next,
                 Err(error) if host_of(&url) == host_of(first) => return Err(error),
@@ -118,59 +139,32 @@ impl Server {
     }
 
     /// Completes `content`, or returns the URL to ask instead.
-    fn request(&self, url: &Uri, content: &mut Vec<u8>, limit: u64, interrupted: &CancellationToken) -> Result<Option<Uri>, FetchError> {
+    fn request(&self, url: &Uri, content: &mut Vec<u8>, limit: u64) -> Result<Option<Uri>, FetchError> {
         check_encryption(url)?;
-        let (response, mut last_heard) = (self.get(url, content.len()), None::<Instant>);
-        while !interrupted.is_cancelled() {
-            match response.recv_timeout(POLL_INTERVAL) {
-                Ok(Ok(Received::Head(head))) => {
-                    self.has_responded.set(true);
-                    if let Some(next) = read_head(url, &head, content)? {
-                        return Ok(Some(next));
-                    }
-                }
-                Ok(Ok(Received::Chunk(chunk))) if (content.len() + chunk.len()) as u64 > limit => {
-                    return Err(ureq::Error::BodyExceedsLimit(limit).into());
-                }
-                Ok(Ok(Received::Chunk(chunk))) => content.extend(chunk),
-                Ok(Ok(Received::End)) => return Ok(None),
-                Ok(Err(error)) if last_heard.is_some() => return Err(FetchError::Cut { bytes: content.len(), error }),
-                Ok(Err(error)) => return Err(self.classify(url, error)),
-                Err(RecvTimeoutError::Timeout) if last_heard.is_none_or(|last| last.elapsed() < STALL_TIMEOUT) => continue,
-                Err(_) => return Err(FetchError::Stalled { bytes: content.len(), after: STALL_TIMEOUT }),
-            }
-            last_heard = Some(Instant::now());
+        let proxy = self.proxy.as_ref().map(|settings| settings.proxy_for(url)).transpose()?.flatten();
+        let timeouts = if proxy.is_some() { PROXY_TIMEOUTS } else { DIRECT_TIMEOUTS };
+        let config = self.agent.get(url).config().proxy(proxy.clone()).timeout_connect(Some(timeouts.connect));
+        let mut request = config.timeout_recv_response(Some(timeouts.response)).timeout_per_read(Some(timeouts.silence)).build();
+        if !content.is_empty() {
+            request = request.header(RANGE, format!("bytes={}-", content.len()));
         }
-        Err(FetchError::Interrupted)
-    }
-
-    /// Asks for a file from a byte on. A blocking read cannot be interrupted, so a thread does the reading. If the receiver is dropped,
-    /// the thread ends with its next read.
-    fn get(&self, url: &Uri, first_byte: usize) -> mpsc::Receiver<Result<Received, ureq::Error>> {
-        let (mut request, (sender, response)) = (self.agent.get(url.clone()), mpsc::sync_channel(16));
-        if first_byte > 0 {
-            request = request.header(RANGE, format!("bytes={first_byte}-"));
+        let (head, body) = request.call().map_err(|error| self.classify(url, proxy.as_ref(), error))?.into_parts();
+        self.has_responded.store(true, Ordering::Relaxed);
+        if let Some(next) = read_head(url, &head, content)? {
+            return Ok(Some(next));
         }
-        let read = move |sender: &mpsc::SyncSender<Result<Received, ureq::Error>>| {
-            let (head, body) = request.call()?.into_parts();
-            let (mut body, mut buffer) = (body.into_reader(), vec![0; CHUNK_BYTES]);
-            let mut received = Received::Head(Box::new(head));
-            while sender.send(Ok(received)).is_ok() {
-                received = match body.read(&mut buffer)? {
-                    0 => break,
-                    length => Received::Chunk(buffer[..length].to_vec()),
-                };
-            }
-            Ok::<_, ureq::Error>(Received::End)
-        };
-        std::thread::spawn(move || sender.send(read(&sender)).is_ok());
-        response
+        let mut body = body.into_with_config().limit(limit.saturating_sub(content.len() as u64)).reader();
+        match body.read_to_end(content).map_err(ureq::Error::from) {
+            Ok(_) => Ok(None),
+            Err(ureq::Error::BodyExceedsLimit(_)) => Err(ureq::Error::BodyExceedsLimit(limit).into()),
+            Err(ureq::Error::Timeout(_)) => Err(FetchError::Stalled { bytes: content.len(), after: timeouts.silence }),
+            Err(error) => Err(FetchError::Cut { bytes: content.len(), error }),
+        }
     }
 
     /// Why a request got no response.
-    fn classify(&self, url: &Uri, error: ureq::Error) -> FetchError {
-        let proxy = self.proxy.as_ref().filter(|proxy| !proxy.is_no_proxy(url)).map(address_of);
-        match (certificate_error(&error), proxy) {
+    fn classify(&self, url: &Uri, proxy: Option<&Proxy>, error: ureq::Error) -> FetchError {
+        match (certificate_error(&error), proxy.map(address_of)) {
             (Some(CertificateError::UnknownIssuer | CertificateError::BadSignature), _) => {
                 FetchError::UntrustedCertificate { unread_roots: self.unread_roots.clone() }
             }
@@ -192,19 +186,12 @@ impl Server {
             FetchError::Status { status, .. } | FetchError::ProxyStatus { status, .. } => matches!(status, 408 | 429 | 500 | 502..=504),
             FetchError::Cut { .. } | FetchError::Stalled { .. } => true,
             FetchError::Http(error) | FetchError::HttpThroughProxy { error, .. } => {
-                is_dropped(error) || (self.has_responded.get() && is_unreachable(error))
+                is_dropped(error) || (self.has_responded.load(Ordering::Relaxed) && is_unreachable(error))
             }
             _ => false,
         };
         is_temporary.then_some(Duration::ZERO)
     }
-}
-
-/// A part of a response.
-enum Received {
-    Head(Box<Parts>),
-    Chunk(Vec<u8>),
-    End,
 }
 
 /// Prepares `content` for the body of a response, or returns the URL to ask instead.
@@ -236,11 +223,11 @@ fn header<'headers>(headers: &'headers HeaderMap, name: &HeaderName) -> Option<&
 
 /// `Retry-After` is a number of seconds or a date (RFC 9110, 10.2.3). A date is compared with the server's clock, because ours may differ.
 fn requested_pause(headers: &HeaderMap) -> Option<Duration> {
-    let date = |text: &str| DATE_FORMATS.iter().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
+    let date = |text: &str| parse_http_date(text).ok();
     let requested = header(headers, &RETRY_AFTER)?;
     requested.parse().ok().map(Duration::from_secs).or_else(|| {
-        let now = header(headers, &DATE).and_then(date).unwrap_or_else(|| Utc::now().naive_utc());
-        Some((date(requested)? - now).to_std().unwrap_or_default())
+        let now = header(headers, &DATE).and_then(date).unwrap_or_else(SystemTime::now);
+        Some(date(requested)?.duration_since(now).unwrap_or_default())
     })
 }
 
@@ -253,7 +240,7 @@ fn proxy_status(error: &ureq::Error) -> Option<u16> {
 /// Whether the server or the proxy accepted the connection, and then did not respond.
 fn is_dropped(error: &ureq::Error) -> bool {
     match error {
-        ureq::Error::Timeout(Timeout::RecvResponse) | ureq::Error::ConnectProxyFailed(_) => true,
+        ureq::Error::Timeout(Timeout::RecvResponse | Timeout::PerRead) | ureq::Error::ConnectProxyFailed(_) => true,
         ureq::Error::Io(error) => {
             matches!(
                 error.kind(),
@@ -321,6 +308,8 @@ fn is_on_this_machine(url: &Uri) -> bool {
 mod tests {
     use std::io::{BufRead as _, BufReader, Write as _};
     use std::net::TcpListener;
+    use std::sync::mpsc;
+    use std::time::Instant;
 
     use super::*;
 
@@ -411,9 +400,9 @@ mod tests {
     #[test]
     fn a_busy_proxy_is_asked_again_and_a_refusal_names_the_host() {
         let (address, requests) = serve(&[BUSY, &empty(403, "Server: x")], None);
-        let (proxy, url) = (Some(Proxy::new(&format!("http://{address}")).unwrap()), "https://127.0.0.1:1/file");
-        let agent = Agent::config_builder().proxy(proxy.clone()).build().into();
-        let server = Server { agent, proxy, unread_roots: None, has_responded: Cell::new(false) };
+        let url = "https://127.0.0.1:1/file";
+        let proxy = ProxySettings { variable: "HTTPS_PROXY", url: format!("http://{address}"), no_proxy: String::new() };
+        let server = Server { proxy: Some(proxy), ..Server::at(url).unwrap() };
         let error = server.download(url, 100, &CancellationToken::new()).unwrap_err().to_string();
         assert!(error.ends_with("status 403; it must allow connections to 127.0.0.1:1"), "{error}");
         assert_eq!(requests.try_iter().count(), 2);
@@ -432,7 +421,7 @@ mod tests {
 
     #[test]
     fn the_last_failure_names_its_cause_and_a_missing_file_is_asked_for_once() {
-        assert!(download(&[CUT; 4], false).unwrap_err().starts_with("the download broke off after 2 bytes"));
+        assert!(download(&[CUT; 5], false).unwrap_err().starts_with("the download broke off after 2 bytes"));
         assert_eq!(download(&["404 No\r\nContent-Length: 0\r\n\r\n"], false).unwrap_err(), "it does not have this version");
     }
 

@@ -143,6 +143,17 @@ pub(super) enum FetchError {
     Unusable(#[from] ReleaseError),
 }
 
+impl FetchError {
+    /// How much of the file had arrived when a download was cut or stalled. It is 0 for other failures.
+    pub(super) fn bytes_received(&self) -> usize {
+        match self {
+            Self::Cut { bytes, .. } | Self::Stalled { bytes, .. } => *bytes,
+            Self::Redirected { error, .. } => error.bytes_received(),
+            _ => 0,
+        }
+    }
+}
+
 fn proxy_advice(status: u16, host: &str) -> String {
     match status {
         403 => format!("it must allow connections to {host}"),

@@ -1,9 +1,10 @@
 //! The proxy variables, as curl and Go read them.
 //!
-//! The HTTP client's own reading differs: it prefers `ALL_PROXY`, sends HTTPS to `HTTP_PROXY`, and takes a domain in `NO_PROXY` for one host.
+//! `ureq` would prefer `ALL_PROXY`, send HTTPS to `HTTP_PROXY` and take a domain in `NO_PROXY` for one host, so `hyper_util` matches the
+//! hosts.
 
-use std::net::IpAddr;
-
+use hyper_util::client::proxy::matcher::Matcher;
+use itertools::Itertools as _;
 use ureq::http::Uri;
 use ureq::{Proxy, ProxyProtocol};
 
@@ -13,11 +14,12 @@ use super::error::FetchError;
 const PROXY_VARIABLES: [&str; 4] = ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 const NO_PROXY_VARIABLES: [&str; 2] = ["no_proxy", "NO_PROXY"];
 
+#[derive(Clone)]
 pub(super) struct ProxySettings {
-    variable: &'static str,
+    pub(super) variable: &'static str,
     /// It may contain a password: it is never printed.
-    url: String,
-    no_proxy: String,
+    pub(super) url: String,
+    pub(super) no_proxy: String,
 }
 
 impl ProxySettings {
@@ -29,55 +31,25 @@ impl ProxySettings {
         Some(Self { variable, url, no_proxy: first_set(&NO_PROXY_VARIABLES).unwrap_or_default().1 })
     }
 
-    /// The proxy for a download that begins at `source`, with the hosts that bypass it: a redirection may lead to any of them. None if it is
-    /// unusable and `source` does not need it.
-    pub(super) fn proxy_for(&self, source: &Uri) -> Result<Option<Proxy>, FetchError> {
-        let named = Proxy::new(self.url.trim()).ok().filter(|proxy| matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https));
-        let mut builder = match &named {
-            Some(named) => Proxy::builder(named.protocol()).host(named.host()).port(named.port()),
-            None => Proxy::builder(ProxyProtocol::Http),
-        };
-        if let Some(user) = named.as_ref().and_then(Proxy::username) {
-            builder = builder.username(user).password(named.as_ref().and_then(Proxy::password).unwrap_or_default());
+    /// The proxy for one request, unless its host is exempt. A request without encryption stays on this machine, and has none.
+    pub(super) fn proxy_for(&self, url: &Uri) -> Result<Option<Proxy>, FetchError> {
+        if !self.applies_to(url) {
+            return Ok(None);
         }
-        let proxy = self.exempt_hosts(source).iter().fold(builder, |builder, host| builder.no_proxy(host)).build()?;
-        match named {
-            Some(_) => Ok(Some(proxy)),
-            None if proxy.is_no_proxy(source) => Ok(None),
-            None => Err(FetchError::UnusableProxy { variable: self.variable }),
+        match Proxy::new(self.url.trim()) {
+            Ok(proxy) if matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https) => Ok(Some(proxy)),
+            _ => Err(FetchError::UnusableProxy { variable: self.variable }),
         }
     }
 
-    /// `NO_PROXY` in the client's terms: exact hosts, and suffixes that begin with a dot.
-    fn exempt_hosts(&self, source: &Uri) -> Vec<String> {
-        let host = source.host().unwrap_or_default();
-        let is_encrypted = source.scheme_str() == Some("https");
-        let with_port = format!("{host}:{}", source.port_u16().unwrap_or(443));
-        // Without encryption nobody may be in between.
-        let mut hosts = Vec::from_iter((!is_encrypted).then(|| host.to_owned()));
-        for entry in self.no_proxy.split([',', ' ']).filter(|entry| !entry.is_empty()) {
-            if entry == "*" {
-                return vec![entry.to_owned()];
-            }
-            if entry.eq_ignore_ascii_case(&with_port) || is_in_network(host, entry) == Some(true) {
-                hosts.push(host.to_owned());
-            }
-            let domain = entry.trim_start_matches('*').trim_matches('.');
-            hosts.extend([domain.to_owned(), format!(".{domain}")]);
-        }
-        hosts
+    fn applies_to(&self, url: &Uri) -> bool {
+        // The matcher lacks two forms that Go has: `*.domain`, and `host:port`.
+        let with_port = format!("{}:{}", url.host().unwrap_or_default(), url.port_u16().unwrap_or(443));
+        let entries = self.no_proxy.split([',', ' ']).map(|entry| entry.strip_prefix("*.").unwrap_or(entry));
+        let exempt = entries.map(|entry| if entry.eq_ignore_ascii_case(&with_port) { "*" } else { entry }).join(",");
+        // It would take an unusable URL for no proxy at all, so it gets a placeholder.
+        Matcher::builder().https("proxy.invalid").no(exempt).build_lossy().intercept(url).is_some()
     }
-}
-
-/// Whether a host is in a network such as `10.0.0.0/8` or `::1`; `None` unless both are addresses of one family.
-fn is_in_network(host: &str, network: &str) -> Option<bool> {
-    let (first, length) = network.split_once('/').unwrap_or((network, "128"));
-    let common_bits = match (host.trim_matches(['[', ']']).parse().ok()?, first.parse().ok()?) {
-        (IpAddr::V4(host), IpAddr::V4(first)) => (host.to_bits() ^ first.to_bits()).leading_zeros(),
-        (IpAddr::V6(host), IpAddr::V6(first)) => (host.to_bits() ^ first.to_bits()).leading_zeros(),
-        _ => return None,
-    };
-    Some(common_bits >= length.parse().ok()?)
 }
 
 #[cfg(test)]
@@ -93,6 +65,7 @@ mod tests {
         for (no_proxy, source, is_exempt) in [
             ("", "https://mirror.corp.example", false),
             ("*", "https://mirror.corp.example", true),
+            ("*", "https://192.0.2.1", true),
             ("localhost, Corp.example", "https://mirror.corp.example", true),
             (".corp.example", "https://corp.example", true),
             ("*.corp.example", "https://mirror.corp.example", true),
@@ -106,8 +79,8 @@ mod tests {
             ("", "http://127.0.0.1:8080", true),
         ] {
             let source = source.parse().unwrap();
-            let proxy = proxy_for("proxy.example:3128", no_proxy, &source).unwrap().unwrap();
-            assert_eq!(proxy.is_no_proxy(&source), is_exempt, "{source} with {no_proxy:?}");
+            let proxy = proxy_for("proxy.example:3128", no_proxy, &source).unwrap();
+            assert_eq!(proxy.is_none(), is_exempt, "{source} with {no_proxy:?}");
         }
     }
 
