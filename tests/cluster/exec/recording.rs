@@ -208,9 +208,9 @@ fn every_kind_of_request_passes_the_checks_under_faults() {
     let end = Until::Elapsed { time: "10s", because: "the inner run must outlast a fault that only the outer run knows of" }.settings();
     let arguments = ["--set", flags, "--set", kill, "--set", "load.duration=5m", "--set", "program.begins_with_key=ticketcd/"];
     let program = [vec!["sh", "-c", api, ticketcd.to_str().unwrap()], set_flags(&end)].concat();
-    let ended = Run::start(&arguments, &program).wait();
-    // Its oversized requests are not recorded.
-    ended.expect_only_warnings_unchecked();
+    let accept = r#"program.accept=[{warning="lost_update",reason="The workload overwrites its shared keys on purpose."}]"#;
+    let ended = Run::start(&[&arguments[..], &["--set", accept]].concat(), &program).wait();
+    assert_eq!(ended.code, Some(0), "{}", ended.summary);
     let evidence = [
         ("branch", "compares"),
         ("reads", "keys"),
