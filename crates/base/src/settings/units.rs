@@ -5,6 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use bytesize::{ByteSize, Unit};
+use itertools::Itertools as _;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -51,36 +53,9 @@ const BOUND: &str = "a time such as \"250ms\", a share such as \"5%\", a size su
 const HOUR_SECONDS: u64 = 3_600;
 const DAY_SECONDS: u64 = 24 * HOUR_SECONDS;
 
-/// The units of a span of time as people write them, with their seconds. `M` alone is none of them: it could be a month.
-const TIME_UNITS: [(&[&str], f64); 7] = [
-    (&["ns"], 1e-9),
-    (&["us", "µs", "μs"], 1e-6),
-    (&["ms", "msec", "msecs", "millisecond", "milliseconds"], 1e-3),
-    (&["s", "sec", "secs", "second", "seconds"], 1.0),
-    (&["m", "min", "mins", "minute", "minutes"], 60.0),
-    (&["h", "hr", "hrs", "hour", "hours"], HOUR_SECONDS as f64),
-    (&["d", "day", "days"], DAY_SECONDS as f64),
-];
-
-/// The units of a size with their bytes, the larger first.
-const SIZE_UNITS: [(&str, f64); 9] = [
-    ("TiB", (1_u64 << 40) as f64),
-    ("TB", 1e12),
-    ("GiB", (1_u64 << 30) as f64),
-    ("GB", 1e9),
-    ("MiB", (1_u64 << 20) as f64),
-    ("MB", 1e6),
-    ("KiB", (1_u64 << 10) as f64),
-    ("kB", 1e3),
-    ("B", 1.0),
-];
-
-/// The digits at the beginning of a text as a number, and what follows them.
-fn leading_number(text: &str) -> Option<(f64, &str)> {
-    let end = text.find(|letter: char| !(letter.is_ascii_digit() || letter == '.')).unwrap_or(text.len());
-    let (number, rest) = text.split_at(end);
-    Some((number.parse().ok()?, rest.trim_start()))
-}
+/// The units in which a size is written, the larger first.
+const SIZE_UNITS: [Unit; 8] =
+    [Unit::TebiByte, Unit::TeraByte, Unit::GibiByte, Unit::GigaByte, Unit::MebiByte, Unit::MegaByte, Unit::KibiByte, Unit::KiloByte];
 
 /// A span of time, written `250ms`, `8s`, `1.5h` or `1m30s`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -115,30 +90,31 @@ impl FromStr for Span {
     type Err = UnitError;
 
     fn from_str(text: &str) -> Result<Self, UnitError> {
-        let wrong = || UnitError::malformed(text, SPAN);
-        let mut rest = text.trim();
-        if rest.starts_with('-') {
+        if text.trim_start().starts_with('-') {
             return Err(UnitError::Negative { text: text.to_owned(), quantity: "a span of time" });
         }
-        let mut seconds = 0.0;
-        // One part after the other: `1m30s`.
-        loop {
-            let (number, after) = leading_number(rest).ok_or_else(wrong)?;
-            let end = after.find(|letter: char| !letter.is_alphabetic()).unwrap_or(after.len());
-            let (unit, after) = after.split_at(end);
-            let unit = if unit == "M" { unit.to_owned() } else { unit.to_lowercase() };
-            let factor = TIME_UNITS.iter().find(|(names, _)| names.contains(&unit.as_str())).map(|(_, seconds)| seconds);
-            seconds += number * factor.ok_or_else(wrong)?;
-            rest = after.trim_start();
-            if rest.is_empty() {
-                break;
-            }
+        if !suits_humantime(text) {
+            return Err(UnitError::malformed(text, SPAN));
         }
-        if !(0.0..=Self::MAX.0.as_secs_f64()).contains(&seconds) {
+        let span = humantime::parse_duration(&text.to_lowercase()).map(Self).map_err(|_| UnitError::malformed(text, SPAN))?;
+        if span > Self::MAX {
             return Err(UnitError::TooLong { text: text.to_owned() });
         }
-        Ok(Self(Duration::from_secs_f64(seconds)))
+        Ok(span)
     }
+}
+
+/// Whether `humantime` can be trusted with a text, once that is in lower case.
+fn suits_humantime(text: &str) -> bool {
+    // It panics if the parts add up to exactly 2^64 s, which takes more digits than any span that we allow.
+    const DIGITS_MAX: usize = 18;
+    let is_digit = |letter: char| letter.is_ascii_digit();
+    // It would read `1 5s` as 15 s.
+    let has_split_number =
+        text.split_whitespace().tuple_windows().any(|(left, right)| left.ends_with(is_digit) && right.starts_with(is_digit));
+    // `M` alone could be a minute or a month.
+    let has_capital_m = text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "M");
+    text.matches(is_digit).count() <= DIGITS_MAX && !has_split_number && !has_capital_m
 }
 
 impl fmt::Display for Span {
@@ -234,11 +210,13 @@ impl FromStr for Size {
 
     fn from_str(text: &str) -> Result<Self, UnitError> {
         let wrong = || UnitError::malformed(text, SIZE);
-        let trimmed = text.trim();
-        let (number, unit) = leading_number(trimmed.strip_prefix('+').unwrap_or(trimmed)).ok_or_else(wrong)?;
-        let is_unit = |name: &str| name.eq_ignore_ascii_case(unit) || (unit.ends_with('i') && name.strip_suffix('B') == Some(unit));
-        let (_, bytes) = SIZE_UNITS.iter().find(|(name, _)| is_unit(name)).ok_or_else(wrong)?;
-        Ok(Self(number * bytes))
+        // The unit must be one of bytes, because `5m` is a span of time and `5` is a number.
+        if !text.trim_end().ends_with(['B', 'b', 'i']) {
+            return Err(wrong());
+        }
+        let plain = text.trim().trim_start_matches('+').replace(char::is_whitespace, " ");
+        let ByteSize(bytes) = plain.parse().map_err(|_| wrong())?;
+        Ok(Self(bytes as f64))
     }
 }
 
@@ -246,8 +224,8 @@ impl FromStr for Size {
 impl fmt::Display for Size {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let divides = |bytes: f64| self.0 >= bytes && (self.0 / bytes).fract() == 0.0;
-        let (unit, bytes) = SIZE_UNITS.into_iter().find(|(_, bytes)| divides(*bytes)).unwrap_or(("B", 1.0));
-        write!(formatter, "{}{unit}", self.0 / bytes)
+        let unit = SIZE_UNITS.into_iter().find(|unit| divides(unit.bytes() as f64)).unwrap_or(Unit::Byte);
+        write!(formatter, "{}{}", self.0 / unit.bytes() as f64, unit.symbol())
     }
 }
 
@@ -532,11 +510,11 @@ mod tests {
                 assert_eq!(text.parse(), Ok(Span::milliseconds(milliseconds)), "{text}");
             }
         }
-        for wrong in ["", "5", "s", "1m30", "5M", "5 parsecs", "1..5s", "1w"] {
+        for wrong in ["", "5", "s", "1m30", "5M", "5 parsecs", "1..5s", "1 5s", "18446744073709551615s1000ms"] {
             assert_eq!(wrong.parse::<Span>().unwrap_err().to_string(), format!("{wrong:?} is not {SPAN}"));
         }
         assert_eq!("31d".parse::<Span>().unwrap_err().to_string(), "\"31d\" is longer than 30 days");
-        assert_eq!(["168h", "1 day 12h", "1h"].map(|text| text.parse::<Span>().unwrap().to_string()), ["7d", "36h", "3600s"]);
+        assert_eq!(["168h", "1w", "1 day 12h", "1h"].map(|text| text.parse::<Span>().unwrap().to_string()), ["7d", "7d", "36h", "3600s"]);
     }
 
     #[test]
@@ -554,6 +532,7 @@ mod tests {
             (&["512MiB", "512Mi", "0.5GiB"], Bound::Size((512 << 20) as f64)),
             (&["1%", " 1 % "], Bound::Share(0.01)),
             (&["1m30s", "90s"], Bound::Time(Span::seconds(90))),
+            (&["5m", "300s"], Bound::Time(Span::seconds(300))),
             (&["1000", "1000/s", "1e3"], Bound::Number(1000.0)),
         ] {
             for text in texts {
