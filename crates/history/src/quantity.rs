@@ -1,5 +1,7 @@
 //! Quantities with their units, in the one format that the whole program uses.
 
+use bytesize::ByteSize;
+
 use crate::{Nanos, seconds};
 
 /// A duration: `12 ms`, `1.4 s`.
@@ -12,6 +14,11 @@ pub fn duration(span: Nanos) -> String {
         _ if span.is_multiple_of(MILLISECOND) => format!("{} ms", span / MILLISECOND),
         _ => format!("{:.1} ms", seconds(span) * 1_000.0),
     }
+}
+
+/// A size in binary units: `16 KiB`, `1.4 GiB`.
+pub fn size(bytes: u64) -> String {
+    ByteSize(bytes).display().iec().to_string().replace(".0 ", " ")
 }
 
 /// A count: `277,097`.
@@ -43,6 +50,7 @@ mod tests {
     #[test]
     fn quantities_have_units_and_separators() {
         assert_eq!([12_000_000, 12_500_000, 1_400_000_000, 5_000_000_000].map(duration), ["12 ms", "12.5 ms", "1.4 s", "5 s"]);
+        assert_eq!([999, 16 << 10, 1_536 << 10, (2 << 30) - 1].map(size), ["999 B", "16 KiB", "1.5 MiB", "2 GiB"]);
         assert_eq!([0, 999, 1_000, 277_097].map(count), ["0", "999", "1,000", "277,097"]);
         assert_eq!((counted(1, "byte"), counted(2_000, "byte")), ("1 byte".to_owned(), "2,000 bytes".to_owned()));
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Nanos;
 use crate::coding::recorded;
-use crate::quantity::{count, duration};
+use crate::quantity::{duration, size};
 
 /// What a run was short of. What it `needed` is an estimate for the drain, the audit and the checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,13 +49,12 @@ impl Shortage {
 impl fmt::Display for Shortage {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         const FINISHING: &str = "and finishing the run could take";
-        let size = |bytes: &u64| format!("{} MiB", count(bytes >> 20));
         match self {
             Self::Memory { available_bytes, needed_bytes } => {
-                write!(out, "only {} of memory was left, {FINISHING} {}", size(available_bytes), size(needed_bytes))
+                write!(out, "only {} of memory was left, {FINISHING} {}", size(*available_bytes), size(*needed_bytes))
             }
             Self::Disk { directory, available_bytes, needed_bytes } => {
-                write!(out, "only {} of disk space was left in {directory}, {FINISHING} {}", size(available_bytes), size(needed_bytes))
+                write!(out, "only {} of disk space was left in {directory}, {FINISHING} {}", size(*available_bytes), size(*needed_bytes))
             }
             Self::Budget { needed } => write!(out, "the time budget was running out, {FINISHING} {}", duration(*needed)),
             Self::CallNumbers => out.write_str("a client had sent over 4 billion requests, which is all that the history can number"),

@@ -10,6 +10,7 @@ use ticketcd_history::fault::{
     RaftMessage, RecoveryStep, TargetRole,
 };
 use ticketcd_history::program::Instance;
+use ticketcd_history::quantity::size;
 use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 /// A fault as a noun: `kill of m2 (leader)`, `partition of m1, m2, m3`.
@@ -215,10 +216,6 @@ impl Explain for FaultAction {
             }
         }
     }
-}
-
-fn size(bytes: u64) -> String {
-    if bytes < 1 << 17 { format!("{} KiB", bytes.div_ceil(1 << 10)) } else { format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20)) }
 }
 
 fn plural(message: RaftMessage) -> &'static str {

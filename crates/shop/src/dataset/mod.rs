@@ -35,6 +35,7 @@ use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
+use ticketcd_history::quantity;
 use ticketcd_history::request::{Range, RangeResponse, Request, Response};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -151,7 +152,7 @@ pub enum DatasetError {
 
 fn near_quota(member: &NearQuota, risk: &str) -> String {
     let name = printable::cell(&member.name);
-    let size = format!("{} of its quota of {}", mebibytes(member.database_bytes), mebibytes(member.quota.0));
+    let size = format!("{} of its quota of {}", quantity::size(member.database_bytes), quantity::size(member.quota.0));
     if member.is_silent {
         format!(
             "{name} stopped responding when its database had {size}, and further {risk}. Bring that member back or remove it from the cluster"
@@ -159,10 +160,6 @@ fn near_quota(member: &NearQuota, risk: &str) -> String {
     } else {
         format!("the database of {name} has {size}, and further {risk}. Compact and defragment the cluster, or raise --quota-backend-bytes")
     }
-}
-
-fn mebibytes(bytes: u64) -> String {
-    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
 
 /// The pause between attempts.

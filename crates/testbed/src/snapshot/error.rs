@@ -8,9 +8,8 @@ use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::io_reason;
-use ticketcd_history::quantity::{count, counted};
+use ticketcd_history::quantity::{count, counted, size};
 
-use super::size;
 use crate::bolt::BoltError;
 use crate::release::zip::ZipError;
 use crate::release::{ReleaseError, Version};

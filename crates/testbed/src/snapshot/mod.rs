@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ticketcd_history::Blob;
-use ticketcd_history::quantity::{count, counted};
+use ticketcd_history::quantity::{counted, size};
 use ticketcd_history::run_info::Restored;
 
 pub(crate) use database::has_valid_hash;
@@ -216,9 +216,4 @@ fn remarks(database: &Database, raft: &RaftState, etcd: &Version) -> Vec<String>
         ));
     }
     remarks
-}
-
-/// `2,048 MiB`, or `20,480 bytes` below ten MiB.
-fn size(bytes: u64) -> String {
-    if bytes < 10 << 20 { counted(bytes, "byte") } else { format!("{} MiB", count(bytes >> 20)) }
 }

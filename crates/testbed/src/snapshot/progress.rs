@@ -3,8 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ticketcd_base::terminal::note;
-
-use super::size;
+use ticketcd_history::quantity::size;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 

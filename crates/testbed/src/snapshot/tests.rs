@@ -213,7 +213,7 @@ fn only_the_v2_requests_that_a_restart_replays_are_blockers() {
 fn a_database_is_found_in_nested_archives_up_to_a_depth() {
     let database = database("3.5.0", 1);
     let nested = gzip(&stored(&[("readme", b"text"), ("a", &zstd::encode_all(&with_records(&[], &database)[..], 1).unwrap())]));
-    assert_eq!(check_file(&nested).unwrap(), ["the database has 16,384 bytes, written by etcd 3.5"]);
+    assert_eq!(check_file(&nested).unwrap(), ["the database has 16 KiB, written by etcd 3.5"]);
     assert!(matches!(check_file(&gzip(&nested)), Err(Problem::NoDatabase)));
     let encrypted = patched(stored(&[("db", &database)]), FLAGS_AT, 1);
     assert!(matches!(check_file(&encrypted), Err(Problem::UnsupportedZip(ZipError::Encrypted))));
