@@ -273,7 +273,7 @@ fn what_is_wrong_with_a_map_names_the_line() {
     let cases = [
         (
             format!("{call}\n{{:type :ok, :f :read"),
-            "line 2, column 21: expected '}', found the end of the line. Every line must be one whole map",
+            "line 2, column 21: expected the rest of a form, found the end of the line. Every line must be one whole map",
         ),
         (format!("{call}\n7"), "line 2, column 1: expected a map"),
         ("[{:type :invoke}]".to_owned(), "line 1, column 1: this is one EDN sequence; write one map per line"),

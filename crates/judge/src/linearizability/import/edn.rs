@@ -1,12 +1,18 @@
-//! Reads EDN, the notation of Clojure, as far as Jepsen writes it into its histories and logs: one form at a time.
+//! The forms in Jepsen's histories and logs, as `clojure_reader` reads them, reduced to what an operation needs.
 //!
-//! Tags (`#jepsen.history.Op{…}`, `#inst "…"`) are skipped, and the form after them is read. Sets, lists and vectors are all
-//! sequences here. Metadata and `#_` are not supported: Jepsen writes neither.
+//! Tags (`#jepsen.history.Op{…}`, `#inst "…"`) are dropped in favour of the form after them. Sets, lists and vectors are all sequences.
 
-use itertools::Itertools;
+use clojure_reader::edn;
+use clojure_reader::error::{Code, Error};
+use clojure_reader::parse::{Node, NodeKind, SourceReader, parse};
+use itertools::Itertools as _;
+use ticketcd_history::quantity::count;
 
 /// The deepest nesting of forms; no operation is nested deeper.
 const DEPTH_MAX: u32 = 64;
+/// The most brackets and tags in one text. The library has no limit of its own, and frees nested forms recursively, so without this one
+/// a line could overflow the stack before its depth is known. An exception with its stack trace has a few hundred.
+const OPENINGS_MAX: usize = 2_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct Form {
@@ -51,130 +57,75 @@ pub(super) struct EdnError {
 /// # Errors
 /// The position and kind of the first problem.
 pub(super) fn read_form(text: &str, at: usize) -> Result<(Form, usize), EdnError> {
-    let mut reader = Reader { text, at };
-    let form = reader.form(0)?;
-    Ok((form, reader.at))
+    let rest = &text[at..];
+    if let Some((excess, _)) = rest.match_indices(['[', '(', '{', '#']).nth(OPENINGS_MAX) {
+        return Err(EdnError { at: at + excess, problem: format!("expected at most {} brackets and tags", count(OPENINGS_MAX as u64)) });
+    }
+    let source = Source { text: rest, at };
+    // Clojure writes these escapes, for example for a binary message in an exception, but the library rejects them. Their stand-ins have
+    // the same length, and the strings are taken from the original text.
+    let readable = [r"\b", r"\f", r"\u"].iter().fold(rest.to_owned(), |text, escape| text.replace(escape, r"\t"));
+    let node = parse(&mut SourceReader::new(&readable)).map_err(|error| source.error(&error))?;
+    // The library reads a text without any form as `nil`.
+    if node.kind == NodeKind::Nil && source.text_of(&node) != "nil" {
+        return Err(EdnError { at: text.len(), problem: "expected a form, found the end of the line".to_owned() });
+    }
+    Ok((source.form(&node, 0)?, at + node.span.1.ptr))
 }
 
-struct Reader<'text> {
+/// The part of a line that the library reads, and the byte at which that part begins.
+#[derive(Clone, Copy)]
+struct Source<'text> {
     text: &'text str,
-    /// The next byte to read.
     at: usize,
 }
 
-impl<'text> Reader<'text> {
-    fn rest(&self) -> &'text str {
-        self.text.get(self.at..).unwrap_or_default()
+impl<'text> Source<'text> {
+    fn text_of(self, node: &Node<'_>) -> &'text str {
+        &self.text[node.span.0.ptr..node.span.1.ptr]
     }
 
-    fn error<T>(&self, problem: impl Into<String>) -> Result<T, EdnError> {
-        Err(EdnError { at: self.at, problem: problem.into() })
-    }
-
-    fn form(&mut self, depth: u32) -> Result<Form, EdnError> {
-        self.skip_space();
+    fn form(self, node: &Node<'_>, depth: u32) -> Result<Form, EdnError> {
+        let at = self.at + node.span.0.ptr;
         if depth > DEPTH_MAX {
-            return self.error(format!("expected at most {DEPTH_MAX} nested forms"));
+            return Err(EdnError { at, problem: format!("expected at most {DEPTH_MAX} nested forms") });
         }
-        let at = self.at;
-        let mut characters = self.rest().chars();
-        let Some(first) = characters.next() else { return self.error("expected a form, found the end of the line") };
-        let kind = match first {
-            '[' => Edn::Sequence(self.forms_until(1, ']', depth)?),
-            '(' => Edn::Sequence(self.forms_until(1, ')', depth)?),
-            '{' => {
-                let forms = self.forms_until(1, '}', depth)?;
-                if let Some(key) = forms.last().filter(|_| forms.len() % 2 == 1) {
-                    return Err(EdnError { at: key.at, problem: "expected a value for the last key of this map".to_owned() });
-                }
-                Edn::Map(forms.into_iter().tuples().collect())
+        let inner = |node: &Node<'_>| self.form(node, depth + 1);
+        let written = self.text_of(node);
+        let kind = match &node.kind {
+            NodeKind::Tagged(_, _, tagged) => return inner(tagged),
+            NodeKind::Vector(nodes, _) | NodeKind::List(nodes, _) | NodeKind::Set(nodes, _) => {
+                Edn::Sequence(nodes.iter().map(inner).try_collect()?)
             }
-            '#' if characters.next() == Some('{') => Edn::Sequence(self.forms_until(2, '}', depth)?),
-            '#' => {
-                self.word();
-                return self.form(depth + 1);
-            }
-            '"' => self.string()?,
-            _ => match self.word() {
-                "" => return self.error(format!("expected a form, found {first:?}")),
-                ":" => return self.error("expected a name after ':'"),
-                word => atom(word),
+            NodeKind::Map(entries, _) => Edn::Map(entries.iter().map(|(key, value)| Ok((inner(key)?, inner(value)?))).try_collect()?),
+            NodeKind::Nil => Edn::Nil,
+            NodeKind::Key(name) => Edn::Keyword((*name).to_owned()),
+            NodeKind::Int(number) => Edn::Atom(number.to_string()),
+            NodeKind::BigInt(number) => Edn::Atom(number.to_string()),
+            NodeKind::Bool(_) | NodeKind::Double(_) => Edn::Atom(written.to_owned()),
+            // A node has the text with its escapes. Reading it as a value resolves them, if the library knows them all.
+            NodeKind::Str(_) => match edn::read_string(written) {
+                Ok(edn::Edn::Str(ref text)) => Edn::Text(text.to_string()),
+                _ => Edn::Text(written.to_owned()),
             },
+            _ => Edn::Symbol(written.to_owned()),
         };
         Ok(Form { kind, at })
     }
 
-    /// Forms up to a closing bracket, after an opening bracket that is `opening_bytes` long.
-    fn forms_until(&mut self, opening_bytes: usize, end: char, depth: u32) -> Result<Vec<Form>, EdnError> {
-        self.at += opening_bytes;
-        let mut forms = Vec::new();
-        loop {
-            self.skip_space();
-            if self.rest().starts_with(end) {
-                self.at += end.len_utf8();
-                return Ok(forms);
-            }
-            if self.rest().is_empty() {
-                return self.error(format!("expected {end:?}, found the end of the line"));
-            }
-            forms.push(self.form(depth + 1)?);
-        }
+    fn error(self, error: &Error) -> EdnError {
+        let at = error.ptr.unwrap_or_default();
+        let problem = match error.code {
+            Code::UnexpectedEOF if at < self.text.len() => "expected a value for the last key of this map".to_owned(),
+            Code::UnexpectedEOF => "expected the rest of a form, found the end of the line".to_owned(),
+            Code::UnmatchedDelimiter(bracket) => format!("expected a form, found {bracket:?}"),
+            Code::InvalidKeyword => "expected a name after ':'".to_owned(),
+            Code::InvalidEscape => "expected a valid escape after the backslash".to_owned(),
+            Code::InvalidNumber | Code::InvalidRadix(_) => "expected a valid number".to_owned(),
+            _ => "expected a valid form".to_owned(),
+        };
+        EdnError { at: self.at + at, problem }
     }
-
-    fn string(&mut self) -> Result<Edn, EdnError> {
-        let mut value = String::new();
-        let mut characters = self.rest().char_indices().skip(1);
-        while let Some((at, next)) = characters.next() {
-            match next {
-                '"' => {
-                    self.at += at + 1;
-                    return Ok(Edn::Text(value));
-                }
-                '\\' => match characters.next() {
-                    Some((_, 'n')) => value.push('\n'),
-                    Some((_, 't')) => value.push('\t'),
-                    Some((_, 'r')) => value.push('\r'),
-                    Some((_, escaped)) => value.push(escaped),
-                    None => break,
-                },
-                other => value.push(other),
-            }
-        }
-        self.at = self.text.len();
-        self.error("expected '\"' at the end of a string, found the end of the line")
-    }
-
-    /// A word, up to white space or a bracket.
-    fn word(&mut self) -> &'text str {
-        let is_end = |next: char| is_space(next) || matches!(next, '[' | ']' | '(' | ')' | '{' | '}' | '"' | ';');
-        let rest = self.rest();
-        let word = &rest[..rest.find(is_end).unwrap_or(rest.len())];
-        self.at += word.len();
-        word
-    }
-
-    fn skip_space(&mut self) {
-        self.at += self.rest().len() - self.rest().trim_start_matches(is_space).len();
-    }
-}
-
-fn atom(word: &str) -> Edn {
-    if let Ok(number) = word.strip_suffix('N').unwrap_or(word).parse::<i128>() {
-        return Edn::Atom(number.to_string());
-    }
-    match word {
-        "nil" => Edn::Nil,
-        "true" | "false" => Edn::Atom(word.to_owned()),
-        _ if word.starts_with(|first: char| first.is_ascii_digit() || first == '-') && word.parse::<f64>().is_ok() => {
-            Edn::Atom(word.to_owned())
-        }
-        _ => word.strip_prefix(':').map_or_else(|| Edn::Symbol(word.to_owned()), |name| Edn::Keyword(name.to_owned())),
-    }
-}
-
-/// A comma is white space in EDN.
-fn is_space(next: char) -> bool {
-    next.is_whitespace() || next == ','
 }
 
 #[cfg(test)]
@@ -213,21 +164,32 @@ mod tests {
         assert_eq!(read("#{1 (2.5)}"), "[1 [2.5]]");
         assert_eq!(read("+7"), "7");
         assert_eq!(read("nan"), "symbol nan");
+        assert_eq!(read("[7N 18446744073709551616]"), "[7 18446744073709551616]");
+    }
+
+    #[test]
+    fn an_exception_is_read_as_clojure_prints_it() {
+        let text = r#"{:exception #error {:via [{:type java.net.SocketException, :at [java.net.Socket <init> "Socket.java" 218]}],
+            :data #:db{:body #object[java.io.InputStream 0x6d2a209c "\b\f\u00e9"], :at #inst "2020-01-01T00:00:00Z", :share 1/3},
+            :trace [[jepsen.core$invoke_op_BANG_$fn__5784 invoke nil -1]]}, :process 3}"#;
+        assert_eq!(read_form(text, 0).unwrap().0.get("process").map(shown).as_deref(), Some("3"));
     }
 
     #[test]
     fn what_is_no_form_is_an_error_with_its_position() {
-        let deep = "[".repeat(1_000);
+        let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
         let cases = [
             ("", 0, "expected a form, found the end of the line"),
             ("  ,", 3, "expected a form, found the end of the line"),
-            ("[1", 2, "expected ']', found the end of the line"),
-            ("{:a}", 1, "expected a value for the last key of this map"),
-            ("\"a", 2, "expected '\"' at the end of a string, found the end of the line"),
+            ("[1", 2, "expected the rest of a form, found the end of the line"),
+            ("{:a}", 3, "expected a value for the last key of this map"),
+            ("\"a", 2, "expected the rest of a form, found the end of the line"),
             ("[1 }", 3, "expected a form, found '}'"),
-            ("[:", 2, "expected a name after ':'"),
-            ("#", 1, "expected a form, found the end of the line"),
-            (&deep, 65, "expected at most 64 nested forms"),
+            ("[:", 1, "expected a name after ':'"),
+            ("#", 1, "expected the rest of a form, found the end of the line"),
+            (&nested(OPENINGS_MAX), 65, "expected at most 64 nested forms"),
+            (&nested(1_000_000), OPENINGS_MAX, "expected at most 2,000 brackets and tags"),
+            (&("#a ".repeat(1_000_000) + "1"), 3 * OPENINGS_MAX, "expected at most 2,000 brackets and tags"),
         ];
         for (text, at, problem) in cases {
             assert_eq!(read_form(text, 0).unwrap_err(), EdnError { at, problem: problem.to_owned() }, "{text}");
