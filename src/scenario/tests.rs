@@ -456,7 +456,6 @@ fn a_scenario_is_the_same_however_an_editor_saves_it() {
         utf16(u16::to_le_bytes),
         utf16(u16::to_be_bytes),
         text.replace('\n', "\r\n").into_bytes(),
-        text.replace('\n', "\r").into_bytes(),
         text.replace('\n', "  \t\n").into_bytes(),
     ];
     let read = |bytes: &Vec<u8>| {

@@ -1,14 +1,13 @@
 //! Histories of other tools, checked by the general search.
 
 use std::fs::File;
-use std::io::BufReader;
 use std::time::Instant;
 
 use serde_json::json;
 use ticketcd_base::printable;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
-use ticketcd_history::text::TextReader;
+use ticketcd_history::text;
 use ticketcd_judge::linearizability::import::{jepsen, json_lines};
 use ticketcd_judge::linearizability::register::{Judgement, judge};
 use ticketcd_judge::linearizability::{Decision, Limit};
@@ -30,7 +29,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         return Err(Failure::Usage(reason));
     }
     let file = File::open(&args.path).map_err(cannot(Failure::Usage, format!("read {path}")))?;
-    let input = TextReader::new(BufReader::new(file));
+    let input = text::reader(file);
     let registers = match args.format {
         Format::JepsenEtcd => jepsen::read(input),
         Format::Jsonl | Format::Run => json_lines::read(input),

@@ -10,7 +10,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::text::{self, TextReader};
+use ticketcd_history::text;
 use ticketcd_history::writer::HistoryWriter;
 use ticketcd_report::numbers::counted;
 
@@ -56,7 +56,7 @@ fn pack(lines: impl BufRead, source: &Path, run: &RunDir) -> Result<u64, Failure
     let unwritable = cannot_write(&history);
     let mut writer = HistoryWriter::create(&history).map_err(&unwritable)?;
     let mut events = 0;
-    for (index, line) in TextReader::new(lines).lines().enumerate() {
+    for (index, line) in text::reader(lines).lines().enumerate() {
         let at = |error: &dyn std::fmt::Display| Failure::Usage(format!("{}:{}: {error}", source.display(), index + 1));
         let line = line.map_err(|error| at(&error))?;
         if line.trim().is_empty() {

@@ -303,6 +303,7 @@ fn what_is_wrong_with_a_log_names_the_line() {
     let cases = [
         ("", "line 1: no operation was found. Expected one such as"),
         ("0 :invoke :read nil\n0 :invoke :read nil", "line 2: process 0 calls again, although its call on line 1"),
+        ("0 :invoke :write 1\r0 :ok :write 1", "line 1: a carriage return alone does not end a line"),
         ("0 :ok :read 1", "line 1: process 0 has no call in progress"),
         ("0 :invoke :write x", "line 1, column 38: expected a number, a string, true, false or nil to write, found x"),
         ("0 :invoke :cas [1]", "line 1, column 36: expected a pair of values, [from to], found [1]"),

@@ -76,6 +76,12 @@ fn read_lines(
     for (number, line) in (1..).zip(input.split(b'\n')) {
         builder.line = number;
         let line = line.map_err(|error| builder.error(format!("cannot read the file: {}", io_reason(&error))))?;
+        // Such a file would be read as a single line, and could pass on its first operation alone.
+        if number == 1 && line.trim_ascii_end().contains(&b'\r') {
+            return Err(
+                builder.error("a carriage return alone does not end a line; save the file with Unix or Windows line endings".to_owned())
+            );
+        }
         add(&mut builder, number, &line)?;
     }
     if builder.histories.is_empty() {
