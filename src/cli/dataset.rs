@@ -118,7 +118,7 @@ impl Shop {
         let Self { users, events, ticket_types, stock, price, seed, .. } = *self;
         // `column_heading` has already rejected unknown columns.
         let names = column_names(&self.columns).unwrap_or_default();
-        let listing = self.catalogue.as_deref().map(|path| Scenario::read_catalogue_with(path, &names)).transpose()?;
+        let listing = self.catalogue.as_deref().map(|path| Scenario::read_catalogue_with(path, &names, None)).transpose()?;
         listing.iter().flat_map(|listing| &listing.remarks).for_each(|remark| note_wrapped(&format!("note: {remark}")));
         let catalogue = self.catalogue.clone().map(|path| CatalogueFile { path, listing });
         let spec = types::Dataset { users, catalogue, events, ticket_types, stock, price, ..types::Dataset::default() };

@@ -19,7 +19,7 @@ const REPLACED: [&str; 5] = ["dataset.events", "dataset.ticket_types", "dataset.
 /// # Errors
 /// When there is no such file, or it is not a usable catalogue.
 pub fn read_catalogue(path: &Path) -> Result<Arc<Listing>, ScenarioError> {
-    Scenario::read_catalogue_with(path, &ColumnNames::default())
+    Scenario::read_catalogue_with(path, &ColumnNames::default(), None)
 }
 
 /// The totals of a catalogue, which the user can compare with those in their spreadsheet.
@@ -34,8 +34,8 @@ impl Scenario {
     ///
     /// # Errors
     /// As for [`read_catalogue`].
-    pub fn read_catalogue_with(path: &Path, names: &ColumnNames) -> Result<Arc<Listing>, ScenarioError> {
-        listing::read_with(path, names).map(Arc::new).map_err(|error| {
+    pub fn read_catalogue_with(path: &Path, names: &ColumnNames, encoding: Option<&str>) -> Result<Arc<Listing>, ScenarioError> {
+        listing::read_with(path, names, encoding).map(Arc::new).map_err(|error| {
             let shown = |path: &Path| printable::text(&path.to_string_lossy()).into_owned();
             let is_missing = matches!(&error, ListingError::Unreadable(error) if error.kind() == ErrorKind::NotFound);
             let help = is_missing.then(|| match similar_file(path) {
@@ -58,7 +58,7 @@ impl Scenario {
         if !file.path.exists() && beside.exists() && !overrides.iter().any(|flag| flag.is_typed_for("dataset.catalogue")) {
             file.path = beside;
         }
-        let listing = Self::read_catalogue_with(&file.path, &names)?;
+        let listing = Self::read_catalogue_with(&file.path, &names, self.dataset.encoding.as_deref())?;
         let mut replaced = REPLACED.into_iter().chain(listing.has_popularity().then_some("dataset.popularity"));
         if let Some(flag) = replaced.find_map(|key| overrides.iter().find(|flag| flag.is_typed_for(key))) {
             let error = ScenarioError::new(format!("{flag} would have no effect, because the catalogue replaces this setting"));

@@ -116,7 +116,9 @@ impl Restorer {
         }
         let sha256 = copy_sha256.as_ref().unwrap_or(sha256).clone();
         let bytes = SavedFile { run_directory: run.directory.to_owned(), name: copy.clone(), sha256 }.read(listing::SAVED_BYTES_MAX)?;
-        listing::parse_with(bytes, names).map(Arc::new).map_err(|error| InputError::Catalogue { path: run.directory.join(copy), error })
+        listing::parse_with(bytes, names, None)
+            .map(Arc::new)
+            .map_err(|error| InputError::Catalogue { path: run.directory.join(copy), error })
     }
 
     /// What the runs would do that needs the user's consent. Each entry continues the sentence "it would…".

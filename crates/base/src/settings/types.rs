@@ -32,6 +32,9 @@ pub struct Dataset {
     /// Headings of the catalogue's columns, for those that ticketcd does not recognise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub columns: Option<Box<ColumnNames>>,
+    /// Encoding of a CSV catalogue that is not Unicode, such as `"windows-1250"` or `"macintosh"`. Without it, ticketcd guesses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encoding: Option<String>,
     /// Number of events.
     pub events: u32,
     /// Number of ticket types per event.
@@ -60,6 +63,7 @@ impl Default for Dataset {
             users: 1000,
             catalogue: None,
             columns: None,
+            encoding: None,
             events: 50,
             ticket_types: 3,
             stock: Stock { min: 50, max: 500 },

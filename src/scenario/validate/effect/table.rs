@@ -48,7 +48,7 @@ pub(super) static ROWS: &[Row] = &[
 
     read_if(SELLING, &needs::SHOP, &["dataset"]),
     read_by(SELLING, &["dataset.users", "dataset.catalogue"]),
-    read_if(SELLING, &needs::CATALOGUE, &["dataset.columns.*"]),
+    read_if(SELLING, &needs::CATALOGUE, &["dataset.columns.*", "dataset.encoding"]),
     read_if(SELLING, &needs::GENERATED_EVENTS, &["dataset.events", "dataset.ticket_types", "dataset.tickets", "dataset.price.*", "dataset.scarce_events"]),
     read_if(SELLING, &needs::STOCK_PER_TYPE, &["dataset.stock.*"]),
     read_if(ORDERING, &needs::GENERATED_POPULARITY, &["dataset.popularity.*"]),

@@ -1,43 +1,44 @@
 //! From the bytes of a catalogue to its text.
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::{Encoding, MACINTOSH, WINDOWS_1252};
-use itertools::Itertools as _;
+use encoding_rs::Encoding;
 use ticketcd_history::text;
 
-use super::{ListingError, mac_roman};
+use super::ListingError;
 
 /// How `.xls` files and workbooks with a password begin.
 const BINARY_WORKBOOK: &[u8] = b"\xD0\xCF\x11\xE0";
+/// The euro, the no-break space, the pound and the yen in Windows-1252.
+const PRICE_SIGNS: &[u8] = b"\x80\xA0\xA3\xA5";
 
-pub(super) enum Decoded {
-    /// The text, with `\n` at the end of each line.
-    Unicode(String),
-    /// A few accents are little to guess from, and a wrong guess garbles currency signs, so there are other encodings to try.
-    Legacy { bytes: Vec<u8>, likeliest: &'static Encoding, others: Vec<&'static Encoding> },
+pub(super) struct Decoded {
+    /// It has `\n` at the end of each line.
+    pub(super) text: String,
+    /// The name of the encoding, if that was guessed.
+    pub(super) guessed: Option<&'static str>,
 }
 
-pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, ListingError> {
+/// `label` is the user's name for the encoding of a file that is not Unicode.
+pub(super) fn decode(bytes: &[u8], label: Option<&str>) -> Result<Decoded, ListingError> {
     if bytes.starts_with(BINARY_WORKBOOK) {
         return Err(ListingError::Workbook);
     }
+    let named = label.map(encoding_named).transpose()?;
     let bytes = match String::from_utf8(text::decode(bytes)?) {
-        Ok(text) => return Ok(Decoded::Unicode(with_line_feeds(&text))),
+        Ok(text) => return Ok(Decoded { text: with_line_feeds(&text), guessed: None }),
         Err(legacy) => legacy.into_bytes(),
     };
-    let guessed = guess(&bytes)?;
-    let mac = mac_roman::is_plausible(&bytes).then_some(MACINTOSH);
-    let likeliest = mac.filter(|_| mac_roman::is_garbled_by(guessed, &bytes)).unwrap_or(guessed);
-    let others = [guessed, WINDOWS_1252].into_iter().chain(mac).dedup().filter(|other| *other != likeliest).collect();
-    Ok(Decoded::Legacy { bytes, likeliest, others })
+    let encoding = named.map_or_else(|| guess(&bytes), Ok)?;
+    let text = with_line_feeds(&encoding.decode_without_bom_handling(&bytes).0);
+    // A byte that the encoding does not define becomes one of these characters.
+    if let Some(index) = text.lines().position(|line| line.contains(|letter| matches!(letter, '\u{80}'..='\u{9f}' | '\u{fffd}'))) {
+        return Err(ListingError::OtherEncoding { line: index + 1, encoding: encoding.name() });
+    }
+    Ok(Decoded { text, guessed: named.is_none().then(|| encoding.name()) })
 }
 
-pub(super) fn decode_as(encoding: &'static Encoding, bytes: &[u8]) -> String {
-    with_line_feeds(&encoding.decode_without_bom_handling(bytes).0)
-}
-
-pub(super) fn name(encoding: &'static Encoding) -> &'static str {
-    if encoding == MACINTOSH { "Mac Roman" } else { encoding.name() }
+fn encoding_named(label: &str) -> Result<&'static Encoding, ListingError> {
+    Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(|| ListingError::UnknownEncoding(label.to_owned()))
 }
 
 fn with_line_feeds(text: &str) -> String {
@@ -50,15 +51,14 @@ fn guess(bytes: &[u8]) -> Result<&'static Encoding, ListingError> {
     if let Some(&(line, _)) = legacy.first().filter(|_| utf8.len() >= legacy.len()) {
         return Err(ListingError::MixedEncodings { line });
     }
-    // The detector goes by letters, and takes the pound sign of a price for a Polish Ł.
-    let has_pounds = bytes.iter().tuple_windows().any(|(before, sign, digit)| before.is_ascii() && *sign == 0xA3 && digit.is_ascii_digit());
-    // These are the euro, the no-break space, the pound and the yen, unless they begin a word.
-    let is_sign = |byte: u8, next: u8| matches!(byte, 0x80 | 0xA0 | 0xA3 | 0xA5) && !next.is_ascii_alphabetic();
-    let has_only_signs = bytes.iter().chain(b" ").tuple_windows().all(|(byte, next)| byte.is_ascii() || is_sign(*byte, *next));
-    if has_pounds || has_only_signs {
-        return Ok(WINDOWS_1252);
-    }
+    // The detector is made for prose. It takes "£5" for Polish and "5 €" for Russian, so it does not get the signs that stand alone.
+    let is_in_word = |byte: &u8| byte.is_ascii_alphabetic() || !byte.is_ascii();
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
-    detector.feed(bytes, true);
+    for part in bytes.chunk_by(|left, right| is_in_word(left) && is_in_word(right)) {
+        if !part.iter().all(|byte| PRICE_SIGNS.contains(byte)) {
+            detector.feed(part, false);
+        }
+    }
+    detector.feed(&[], true);
     Ok(detector.guess(None, Utf8Detection::Deny))
 }

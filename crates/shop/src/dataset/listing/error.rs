@@ -32,6 +32,10 @@ pub enum ListingError {
     InSheet { error: Box<ListingError>, sheet: String },
     #[error("line {line} is not UTF-8, although the rest of the file is; type the accents and symbols in that line again")]
     MixedEncodings { line: usize },
+    #[error("line {line} is neither UTF-8 nor {encoding}; save the file as UTF-8")]
+    OtherEncoding { line: usize, encoding: &'static str },
+    #[error("\"{}\" is not an encoding that ticketcd knows; set dataset.encoding to one such as windows-1252, or save the file as UTF-8", cell(.0))]
+    UnknownEncoding(String),
     #[error("it is empty; begin it with the header `{HEADER}`, and add one row for each ticket type")]
     Empty,
     #[error(

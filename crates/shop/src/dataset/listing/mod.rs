@@ -8,7 +8,6 @@ mod dates;
 mod encoding;
 mod error;
 mod events;
-mod mac_roman;
 mod numbers;
 mod preview;
 mod saved;
@@ -27,7 +26,6 @@ use ticketcd_base::settings::catalogue::{ColumnNames, Listing};
 use ticketcd_history::blob::to_hex;
 
 pub use columns::Column;
-use encoding::Decoded;
 pub use error::{CellProblem, ListingError, RowProblem, WorkbookProblem};
 pub(crate) use numbers::amount;
 pub use saved::{SAVED_BYTES_MAX, to_saved};
@@ -46,21 +44,21 @@ const CELL_CHARACTERS_MAX: usize = 200;
 /// # Errors
 /// When the file cannot be read, and as for [`parse`].
 pub fn read(path: &Path) -> Result<Listing, ListingError> {
-    read_with(path, &ColumnNames::default())
+    read_with(path, &ColumnNames::default(), None)
 }
 
-/// Reads the catalogue in a file that has the user's own headings.
+/// Reads the catalogue in a file that has the user's own headings or encoding.
 ///
 /// # Errors
 /// As for [`read`].
-pub fn read_with(path: &Path, names: &ColumnNames) -> Result<Listing, ListingError> {
+pub fn read_with(path: &Path, names: &ColumnNames, encoding: Option<&str>) -> Result<Listing, ListingError> {
     // Opening a pipe could block for ever.
     if !path.metadata()?.is_file() {
         return Err(ListingError::NotAFile);
     }
     let mut bytes = Vec::new();
     File::open(path)?.take(SAVED_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    parse_with(bytes, names)
+    parse_with(bytes, names, encoding)
 }
 
 /// Reads the catalogue in the content of a file.
@@ -68,38 +66,32 @@ pub fn read_with(path: &Path, names: &ColumnNames) -> Result<Listing, ListingErr
 /// # Errors
 /// When it is too large, is not a catalogue, or could be read in more than one way.
 pub fn parse(bytes: Vec<u8>) -> Result<Listing, ListingError> {
-    parse_with(bytes, &ColumnNames::default())
+    parse_with(bytes, &ColumnNames::default(), None)
 }
 
-/// Reads the catalogue in the content of a file that has the user's own headings.
+/// Reads the catalogue in the content of a file that has the user's own headings or encoding.
 ///
 /// # Errors
 /// As for [`parse`].
-pub fn parse_with(bytes: Vec<u8>, names: &ColumnNames) -> Result<Listing, ListingError> {
+pub fn parse_with(bytes: Vec<u8>, names: &ColumnNames, encoding: Option<&str>) -> Result<Listing, ListingError> {
     if bytes.starts_with(saved::SIGNATURE) {
         return saved::parse(&bytes);
     }
     if bytes.len() > FILE_BYTES_MAX {
         return Err(ListingError::TooLarge);
     }
-    let listing = if bytes.starts_with(workbook::SIGNATURE) { workbook::parse(&bytes, names)? } else { parse_csv(&bytes, names)? };
+    let listing =
+        if bytes.starts_with(workbook::SIGNATURE) { workbook::parse(&bytes, names)? } else { parse_csv(&bytes, names, encoding)? };
     Ok(Listing { sha256: to_hex(&Sha256::digest(&bytes)), ..listing })
 }
 
-fn parse_csv(bytes: &[u8], names: &ColumnNames) -> Result<Listing, ListingError> {
-    let (bytes, likeliest, others) = match encoding::decode(bytes)? {
-        Decoded::Unicode(text) => return listing_of(&Sheet::parse(&text, names)?),
-        Decoded::Legacy { bytes, likeliest, others } => (bytes, likeliest, others),
-    };
-    let parse_as = |guess| {
-        let mut listing = listing_of(&Sheet::parse(&encoding::decode_as(guess, &bytes), names)?)?;
-        listing.remarks.insert(0, format!("the catalogue was read as {}; if names look wrong, save it as UTF-8", encoding::name(guess)));
-        Ok(listing)
-    };
-    parse_as(likeliest).or_else(|error| {
-        let listing = others.into_iter().find_map(|other| parse_as(other).ok());
-        listing.ok_or_else(|| ListingError::InGuessedEncoding { error: Box::new(error), encoding: encoding::name(likeliest) })
-    })
+fn parse_csv(bytes: &[u8], names: &ColumnNames, encoding: Option<&str>) -> Result<Listing, ListingError> {
+    let decoded = encoding::decode(bytes, encoding)?;
+    let listing = Sheet::parse(&decoded.text, names).and_then(|sheet| listing_of(&sheet));
+    let Some(encoding) = decoded.guessed else { return listing };
+    let mut listing = listing.map_err(|error| ListingError::InGuessedEncoding { error: Box::new(error), encoding })?;
+    listing.remarks.insert(0, format!("the catalogue was read as {encoding}; if names look wrong, save it as UTF-8"));
+    Ok(listing)
 }
 
 fn listing_of(sheet: &Sheet) -> Result<Listing, ListingError> {

@@ -12,8 +12,8 @@ fn assert_says(file: impl Into<Vec<u8>>, expected: &str) {
 /// Looks for a text in the error, or in the first rows and the remarks.
 #[track_caller]
 fn assert_mapped_says(file: impl Into<Vec<u8>>, names: &ColumnNames, expected: &str) {
-    let said =
-        parse_with(file.into(), names).map_or_else(|error| error.to_string(), |read| [read.first_rows, read.remarks].concat().join("\n"));
+    let said = parse_with(file.into(), names, None)
+        .map_or_else(|error| error.to_string(), |read| [read.first_rows, read.remarks].concat().join("\n"));
     assert!(said.contains(expected), "expected {expected}, found {said}");
 }
 
@@ -86,11 +86,10 @@ fn dates_that_could_be_swapped_are_mentioned() {
 }
 
 #[test]
-fn mac_roman_is_told_from_windows_code_pages() {
+fn the_code_pages_of_windows_are_told_apart() {
     for (encoding, names, price) in [
-        (MACINTOSH, "São João|Café Müller|La Bohème|Canción|México|Zürich|Straße|Théâtre|Málaga|Conceição", "5"),
-        (MACINTOSH, "Gala|Köln", "5\u{a0}€"),
         (WINDOWS_1252, "São João|Children’s Day|rock–pop|“Gala”|CAFÉ|Gala™", "5 €"),
+        (WINDOWS_1252, "£5 night|Crème brûlée", "£5"),
         (WINDOWS_1250, "Košice|Žižkov", "5"),
         (SHIFT_JIS, "S席のコンサート", "5"),
     ] {
@@ -98,6 +97,20 @@ fn mac_roman_is_told_from_windows_code_pages() {
             assert_says(encoding.encode(&format!("event;price;quantity\r{name};{price};1")).0, &format!("at 5.00 for {name}\n"));
         }
     }
+}
+
+#[test]
+fn a_named_encoding_is_used_instead_of_a_guess() {
+    let file = |name: &str| MACINTOSH.encode(&format!("event;price;quantity\r{name};5\u{a0}€;1")).0.into_owned();
+    let read = |bytes, encoding| parse_with(bytes, &ColumnNames::default(), Some(encoding));
+    for name in "São João|Café Müller|La Bohème|Canción|México|Zürich|Straße|Théâtre|Málaga|Conceição|Köln".split('|') {
+        let listing = read(file(name), "macintosh").unwrap();
+        assert_eq!((listing.events[0].name.as_str(), listing.events[0].tickets[0].price_cents), (name, 500));
+        assert!(listing.remarks.is_empty());
+    }
+    assert_eq!(read("event,price,quantity\nCafé,5,1".into(), "macintosh").unwrap().events[0].name, "Café");
+    assert!(matches!(read(file("La Bohème"), "windows-1252"), Err(ListingError::OtherEncoding { line: 2, .. })));
+    assert!(matches!(read(file("Gala"), "apple"), Err(ListingError::UnknownEncoding(_))));
 }
 
 /// A row of a sheet. Cells are separated by `|`, and are numbers, texts or XML.
