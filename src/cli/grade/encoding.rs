@@ -1,4 +1,7 @@
 //! File names that are not UTF-8. A zip of Windows has them in the code page of its machine, and does not say which that is.
+//!
+//! No library covers both kinds of code page. `chardetng` guesses those of Asia and Russia, but lacks those of DOS, which Western zips use,
+//! and reads "Müller" as "M〕ler". The `zip` crate reads every such name as code page 437, which garbles all other scripts.
 
 use std::borrow::Cow;
 

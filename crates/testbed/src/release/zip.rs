@@ -1,4 +1,7 @@
 //! Reads zip files: release archives, wheels, backups and the exports of learning platforms.
+//!
+//! `rawzip` parses and verifies them. The `zip` crate would also choose the decompressor, but its stable API loads the whole directory
+//! before the entries can be counted, and it accepts an entry that is shorter than its declared size.
 
 use std::fs::File;
 use std::io::{self, Read};

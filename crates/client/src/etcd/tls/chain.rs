@@ -1,7 +1,15 @@
 //! The search for a chain from a server's certificate to a trusted one, by the rules of Go (`crypto/x509/verify.go`).
 //!
-//! `webpki` has other rules. It rejects certificates that people use with etcd, such as one that is its own CA, and of a trusted
-//! certificate it reads only the name, the key and the name constraints: an expired CA passes.
+//! No library has these rules. Each of the following disagrees with `etcdctl` on more than 20 of the chains in
+//! `tests/cluster/certificate_chains/cases.rs`, in both directions:
+//!
+//! - `webpki` rejects certificates that people use with etcd, such as a server's that is marked as a CA. Of a trusted certificate it reads
+//!   only the name, the key and the name constraints, so an expired CA passes.
+//! - OpenSSL and AWS-LC reject a certificate for any purpose, and the directory name constraints that Go ignores, and they accept
+//!   malformed certificates that Go rejects. The `openssl` crate would also add a prerequisite to the build: OpenSSL's headers, Perl for
+//!   the vendored copy, or libclang for AWS-LC.
+//!
+//! `synta-x509-verification` has neither policies nor URI constraints, and `pkix-path` lacks P-521, which `--auto-tls` uses.
 
 use std::collections::HashMap;
 
