@@ -88,9 +88,9 @@ pub struct Shop {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["events", "ticket_types", "stock", "price"])]
     catalogue: Option<PathBuf>,
 
-    /// Map a column of the catalogue to your own heading, as in dataset.columns.quantity=tickets_left. You can repeat this flag
-    #[arg(long = "set", value_name = "KEY=HEADING", requires = "catalogue", value_parser = column_heading)]
-    columns: Vec<(String, String)>,
+    /// Map a column of the catalogue to your own heading, as in dataset.columns.quantity=tickets_left, or set dataset.encoding. You can repeat this flag
+    #[arg(long = "set", value_name = "KEY=VALUE", requires = "catalogue", value_parser = catalogue_setting)]
+    settings: Vec<CatalogueSetting>,
 
     /// Number of events
     #[arg(long, default_value_t = types::Dataset::default().events)]
@@ -116,9 +116,17 @@ pub struct Shop {
 impl Shop {
     fn generate(&self, keys: &Keyspace) -> Result<Dataset, Failure> {
         let Self { users, events, ticket_types, stock, price, seed, .. } = *self;
-        // `column_heading` has already rejected unknown columns.
-        let names = column_names(&self.columns).unwrap_or_default();
-        let listing = self.catalogue.as_deref().map(|path| Scenario::read_catalogue_with(path, &names, None)).transpose()?;
+        let mut columns = Vec::new();
+        let mut encoding = None;
+        for setting in &self.settings {
+            match setting {
+                CatalogueSetting::Column(pair) => columns.push(pair.clone()),
+                CatalogueSetting::Encoding(name) => encoding = Some(name.as_str()),
+            }
+        }
+        // `catalogue_setting` has already rejected unknown columns.
+        let names = column_names(&columns).unwrap_or_default();
+        let listing = self.catalogue.as_deref().map(|path| Scenario::read_catalogue_with(path, &names, encoding)).transpose()?;
         listing.iter().flat_map(|listing| &listing.remarks).for_each(|remark| note_wrapped(&format!("note: {remark}")));
         let catalogue = self.catalogue.clone().map(|path| CatalogueFile { path, listing });
         let spec = types::Dataset { users, catalogue, events, ticket_types, stock, price, ..types::Dataset::default() };
@@ -126,13 +134,24 @@ impl Shop {
     }
 }
 
+#[derive(Clone)]
+enum CatalogueSetting {
+    /// A column, and its heading in the file.
+    Column((String, String)),
+    Encoding(String),
+}
+
 /// The flag is spelled as for `run`, so that the advice in a catalogue's errors fits both commands.
-fn column_heading(text: &str) -> Result<(String, String), String> {
-    let setting = text.strip_prefix("dataset.columns.").and_then(|rest| rest.split_once('='));
-    let (column, heading) = setting.ok_or("this command can only set columns, as in dataset.columns.quantity=tickets_left")?;
-    let pair = (column.trim().to_owned(), heading.trim().trim_matches('"').to_owned());
+fn catalogue_setting(text: &str) -> Result<CatalogueSetting, String> {
+    let unknown = "this command can only set dataset.encoding and columns, as in dataset.columns.quantity=tickets_left";
+    let (key, value) = text.split_once('=').ok_or(unknown)?;
+    let value = value.trim().trim_matches('"').to_owned();
+    if key.trim() == "dataset.encoding" {
+        return Ok(CatalogueSetting::Encoding(value));
+    }
+    let pair = (key.strip_prefix("dataset.columns.").ok_or(unknown)?.trim().to_owned(), value);
     column_names(std::slice::from_ref(&pair)).map_err(|error| printable::text(&error.to_string()).into_owned())?;
-    Ok(pair)
+    Ok(CatalogueSetting::Column(pair))
 }
 
 fn column_names(headings: &[(String, String)]) -> serde_json::Result<ColumnNames> {
