@@ -89,11 +89,13 @@ fn old_results_compare_as_their_new_ones_do_and_stay_as_they_are() {
     assert!(!old.contains("\"figures\""));
     let of_old = compare();
     assert!(of_old.contains("p99") && stored() == old, "{of_old}");
+    edit_json(&directory.path().join("run/matrix.json"), |matrix| matrix["rows"][0]["figures"]["operations_per_second"] = 77_777.into());
     for run in ["run/buyers-2", "run/buyers-4"] {
         ticketcd(&["report", run]).current_dir(&directory).run().expect_code(0);
         fs::remove_file(directory.path().join(run).join("history.zst")).unwrap();
     }
     assert_eq!(compare(), of_old);
+    assert!(!written(&directory).contains("77,777"), "a row must come from the result of its run");
 }
 
 #[test]
@@ -104,6 +106,9 @@ fn an_old_result_without_its_history_is_refused_with_the_cause() {
     refused.expect_code(64);
     let error = refused.stderr.split_whitespace().join(" ");
     assert!(error.contains("buyers-2/result.json was written by another version") && error.contains("history.zst"), "{error}");
+    // Its matrix must not report it as a run that was never made.
+    let refused = ticketcd(&["report", "run"]).current_dir(&directory).run();
+    assert!(refused.stderr.contains("history.zst") && !directory.path().join("run/junit.xml").exists(), "{}", refused.stderr);
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub(super) fn never_rebuilt(_: &std::path::Path) -> Result<crate::Report, String
 
 /// The value of each metric of the whole load, by name.
 pub(super) fn figures(result: &RunResult) -> BTreeMap<&str, f64> {
-    result.figures.of_whole_load().map(|(name, figure)| (name, figure.value)).collect()
+    result.figures.of_whole_load().map(|(name, figure)| (name, figure.compared_value())).collect()
 }
 
 /// Gives a result that a test has made up the figures that go with its tables.

@@ -186,10 +186,10 @@ pub(crate) fn result(
             demand: Demand::Exceeded,
             queued_and_requests: statistics.in_flight.typical_queue(&window),
             purchase_ms: main_line(lines, &window.name, Clock::Service).map(|line| line.p50_ms),
-            attempts_lost_share: statistics.attempts_lost_share(),
+            attempts_lost_share: statistics.attempts_lost_share_in(&window),
             members_on_this_host,
             members: statistics.resources.members().count(),
-            unused_members: statistics.unused_members(),
+            unused_members: statistics.unused_members(&window),
             slowdown: statistics.impact.as_ref().filter(|_| step.shed > 0).and_then(Slowdown::of),
             ..Pressure::default()
         };

@@ -1,7 +1,7 @@
 //! Reads the results that runs and matrices left in their directories.
 //!
 //! Files of earlier versions are upgraded here, in memory, so that no other code needs to know about them. An old `result.json` is
-//! made anew from the run's history. An old `matrix.json` gets the fields that it lacks, and then its rows from its runs.
+//! made anew from the run's history. An old `matrix.json` gets the fields that it lacks.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use ticketcd_history::names::StrategyName;
 use ticketcd_history::run_file;
 
 use crate::deciding::build::Report;
-use crate::deciding::matrix::{MATRIX, MatrixResult, MatrixRow};
+use crate::deciding::matrix::{MATRIX, MatrixResult, MatrixRow, VariantResult};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::measuring::figure::Unmeasured;
 use crate::measuring::latency::LatencyLine;
@@ -107,23 +107,33 @@ pub fn read_matrix(directory: &Path) -> Option<MatrixResult> {
     read(directory, MATRIX).or_else(|| upgraded_matrix(read(directory, MATRIX)?))
 }
 
-/// The matrix in this directory, and the result of each row's run if it can be read.
-pub(crate) fn read_matrix_and_runs(directory: &Path, rebuild: Rebuild<'_>) -> Option<(MatrixResult, Vec<Option<RunResult>>)> {
-    let is_old = read::<MatrixResult>(directory, MATRIX).is_none();
-    let mut matrix = read_matrix(directory)?;
+/// A matrix, and the result of each row's run if that has one.
+pub(crate) type MatrixWithRuns<Run> = (MatrixResult, Vec<Option<Run>>);
+
+/// Reads a matrix with its runs. Each row is made from its run's result, which may be newer than the matrix.
+pub(crate) fn read_matrix_and_runs(directory: &Path, rebuild: Rebuild<'_>) -> Result<MatrixWithRuns<RunResult>, StoredError> {
+    let mut matrix = read_matrix(directory).ok_or_else(|| StoredError::Malformed { path: directory.join(MATRIX) })?;
     let mut results = Vec::new();
     for row in std::mem::take(&mut matrix.rows) {
         // A matrix of someone else may name any directory.
-        let stored = is_plain_name(&row.directory).then(|| Stored::read(&directory.join(&row.directory), rebuild).ok()).flatten();
-        let is_outdated = is_old || matches!(stored, Some(Stored::Rebuilt(_)));
-        let result = stored.map(Stored::into_result);
-        match result.as_ref().filter(|_| is_outdated) {
-            Some(result) => matrix.add(MatrixRow { variant: row.variant, ..MatrixRow::new(result, row.directory) }),
-            None => matrix.rows.push(row),
+        let result = match is_plain_name(&row.directory).then(|| Stored::read(&directory.join(&row.directory), rebuild)) {
+            Some(Ok(stored)) => Some(stored.into_result()),
+            // This run was made, and must not be reported as missing.
+            Some(Err(error @ StoredError::NotRebuilt { .. })) => return Err(error),
+            Some(Err(_)) | None => None,
+        };
+        if matrix.variants.iter().all(|known| known.variant != row.variant) {
+            matrix
+                .variants
+                .push(VariantResult { is_unsafe: row.is_unsafe, ..VariantResult::planned(row.variant.clone(), row.settings.clone()) });
         }
+        matrix.add(match &result {
+            Some(result) => MatrixRow { variant: row.variant, ..MatrixRow::new(result, row.directory) },
+            None => row,
+        });
         results.push(result);
     }
-    Some((matrix, results))
+    Ok((matrix, results))
 }
 
 fn upgraded_matrix(mut stored: Value) -> Option<MatrixResult> {

@@ -263,7 +263,8 @@ impl<'run> Facts<'run> {
         // A slow link stops nothing, so a pause during that fault is only the time that the buyers take to think.
         let faults = result.faults.iter().filter(|fault| fault.kind != FaultKind::Latency);
         // Unlike the time between two sales, a write outage leaves out the time in which nobody tried to buy.
-        let outages: Vec<Outage> = faults.filter_map(|fault| fault.availability.as_ref()?.write_outage).collect();
+        let outages: Vec<Outage> =
+            faults.filter_map(|fault| fault.availability_during.as_ref().or(fault.availability.as_ref())?.write_outage).collect();
         let have_ended = outages.iter().all(|outage| !outage.is_lower_bound);
         outages.iter().map(|outage| outage.seconds).max_by(f64::total_cmp).filter(|_| have_ended)
     }

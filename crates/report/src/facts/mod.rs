@@ -19,9 +19,8 @@ pub(crate) mod verdict;
 use std::path::Path;
 
 use crate::deciding::comparison::side::Run;
-use crate::deciding::matrix::MatrixResult;
 use crate::deciding::result::{RunResult, with_escaped_text};
-use crate::deciding::stored::{Rebuild, read_matrix_and_runs};
+use crate::deciding::stored::{MatrixWithRuns, Rebuild, StoredError, read_matrix_and_runs};
 
 /// The facts of one run. Times in them count from the start of the run, unless their name says otherwise.
 #[derive(Clone, Copy)]
@@ -46,9 +45,9 @@ pub(crate) struct StoredRun(RunResult);
 
 impl StoredRun {
     /// The matrix in a directory, and the run of each of its rows if that can be read.
-    pub(crate) fn of_matrix(directory: &Path, rebuild: Rebuild<'_>) -> Option<(MatrixResult, Vec<Option<Self>>)> {
+    pub(crate) fn of_matrix(directory: &Path, rebuild: Rebuild<'_>) -> Result<MatrixWithRuns<Self>, StoredError> {
         let (matrix, results) = read_matrix_and_runs(directory, rebuild)?;
-        Some((matrix, results.into_iter().map(|result| Some(Self(with_escaped_text(&result?)))).collect()))
+        Ok((matrix, results.into_iter().map(|result| Some(Self(with_escaped_text(&result?)))).collect()))
     }
 
     pub(crate) fn facts(&self) -> Facts<'_> {

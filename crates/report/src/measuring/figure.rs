@@ -278,6 +278,18 @@ impl Figure {
         if let Precision::Operations { without_refusals, .. } = self.precision { without_refusals } else { None }
     }
 
+    /// Its value beside that of another run. Sold-out responses must not hide a change in the orders that were served.
+    pub(crate) fn compared_value(&self) -> f64 {
+        self.without_refusals().unwrap_or(self.value)
+    }
+
+    /// Whether it may be so much higher that it says little beside another run's. A few untimed events barely move a median.
+    pub(crate) fn is_open_ended(&self) -> bool {
+        /// Runs that differ in nothing vary by about this much.
+        const SLACK: f64 = 0.1;
+        self.is_lower_bound() && !matches!(self.precision, Precision::UpTo { at_most, .. } if at_most <= (1.0 + SLACK) * self.value)
+    }
+
     pub(crate) fn bucket(&self) -> Option<BucketBounds> {
         if let Precision::Bucket(bucket) = self.precision { Some(bucket) } else { None }
     }
@@ -349,4 +361,16 @@ pub(crate) enum NotMeasured {
     NothingDue,
     NoOrder,
     NothingEnded,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lower_bound_with_a_near_limit_can_be_compared() {
+        let up_to = |at_most| Figure::milliseconds(8.7).up_to(at_most, Unfinished::Growth);
+        assert_eq!([8.7, 9.0, 30.0, f64::INFINITY].map(|at_most| up_to(at_most).is_open_ended()), [false, false, true, true]);
+        assert!(Figure::milliseconds(8.7).at_least_if(true).is_open_ended());
+    }
 }

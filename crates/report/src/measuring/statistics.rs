@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
+use ticketcd_base::settings::metric::{Clock, Timed};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::driver::{DriverIndex, DriverInfo};
 use ticketcd_history::event::{Event, LoadSample, LoadStopped, Phase};
@@ -16,6 +17,7 @@ use ticketcd_judge::core::verdict::TicketSales;
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
 use crate::measuring::attempts::Attempts;
+use crate::measuring::bottleneck::Pressure;
 use crate::measuring::calls::{CallStep, OpenCalls};
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
 use crate::measuring::connections::Connections;
@@ -443,10 +445,31 @@ impl Statistics {
         self.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0)
     }
 
-    /// The members to which the load sent nothing. None of them if it is not known where the load went, as behind a web shop.
-    pub(crate) fn unused_members(&self) -> Vec<String> {
-        let is_unused = |member: &MemberIndex| !self.serving_members.is_empty() && !self.serving_members.contains(member);
-        self.resources.members().filter(is_unused).map(MemberIndex::name).collect()
+    /// The members to which the load sent nothing in a window. None of them if it is not known where it went, as behind a web shop.
+    pub(crate) fn unused_members(&self, window: &Window) -> Vec<String> {
+        let used: BTreeSet<_> = self.samples.due(window.due()).filter(Sample::is_load).filter_map(|sample| sample.member).collect();
+        self.resources.members().filter(|member| !used.is_empty() && !used.contains(member)).map(MemberIndex::name).collect()
+    }
+
+    /// How hard the load pressed the cluster in a part of its time. What does not change with time comes from `whole`.
+    pub(crate) fn pressure_in(&self, window: &Window, operation: Option<Timed>, whole: Pressure) -> Pressure {
+        let of_operation = self.samples.due(window.due()).filter(|sample| operation.is_some_and(|operation| sample.is_of(operation)));
+        let service_us: Ranked = of_operation.filter_map(|sample| sample.microseconds(Clock::Service)).collect();
+        let reports = || self.load.iter().filter(|sample| window.contains(sample.at));
+        let recorder_wait = ticketcd_history::seconds(reports().map(|sample| sample.recorder_wait).sum());
+        let waited_seconds: f64 = reports().map(|sample| f64::from(sample.in_flight)).sum();
+        Pressure {
+            queued_and_requests: self.in_flight.typical_queue(window),
+            recorder_wait_share: if waited_seconds > 0.0 { recorder_wait / waited_seconds } else { 0.0 },
+            attempts_lost_share: self.attempts_lost_share_in(window),
+            purchase_ms: service_us.median().map(|microseconds| microseconds as f64 / 1e3),
+            unused_members: self.unused_members(window),
+            ..whole
+        }
+    }
+
+    pub(crate) fn attempts_lost_share_in(&self, window: &Window) -> f64 {
+        self.attempts.lost_share_in(window)
     }
 
     /// How late operations began.

@@ -391,7 +391,7 @@ impl Timeline {
             calm_from = calm_from.max(until);
         }
         let (from, until) = calm.into_iter().filter(|(from, until)| from < until).max_by_key(|(from, until)| until - from)?;
-        Some(Window { from, until, ..load })
+        Some(Window { from, until, owns_its_end: until == load.until, ..load })
     }
 
     /// The part of the load in which the fault at this position was active; none if it was not injected.

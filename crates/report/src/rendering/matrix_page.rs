@@ -23,7 +23,7 @@ use crate::rendering::files::{JUNIT, PAGE, SUMMARY, write_file, write_html};
 use crate::rendering::html::CLASSES;
 use crate::rendering::junit;
 use crate::rendering::matrix::curves::curves;
-use crate::rendering::matrix::{MATRIX, MatrixResult, MatrixRow, blocks};
+use crate::rendering::matrix::{MatrixResult, MatrixRow, blocks};
 use crate::rendering::verification_text::{full_report, markdown};
 
 /// The runs of a variant that its line is the mean of. The page is written after every run, so it must not read ever more of them.
@@ -41,10 +41,10 @@ struct VerificationPage<'matrix> {
 /// has a row and no curve.
 ///
 /// # Errors
-/// When there is no readable `matrix.json`, or the page cannot be written.
+/// When there is no readable `matrix.json`, an old run cannot be judged again, or the page cannot be written.
 pub fn write_page(directory: &Path, rebuild: Rebuild<'_>) -> Result<PathBuf, ReportError> {
-    let missing = || ReportError::File { path: directory.join(MATRIX), error: std::io::ErrorKind::InvalidData.into() };
-    let (matrix, runs) = StoredRun::of_matrix(directory, rebuild).ok_or_else(missing)?;
+    let unreadable = |error| ReportError::File { path: directory.to_owned(), error: std::io::Error::other(error) };
+    let (matrix, runs) = StoredRun::of_matrix(directory, rebuild).map_err(unreadable)?;
     write_junit(directory, &matrix, &runs)?;
     if let Some(verification) = &matrix.verification {
         return write_verification(directory, &matrix, verification);
@@ -116,6 +116,7 @@ mod tests {
 
     use super::*;
     use crate::deciding::build::describe;
+    use crate::deciding::matrix::MATRIX;
     use crate::deciding::result::RunResult;
     use crate::measuring::series::SecondResult;
     use crate::testing::never_rebuilt;

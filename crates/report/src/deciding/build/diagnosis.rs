@@ -58,8 +58,12 @@ impl Symptoms<'_> {
                 let pressure = self.pressure();
                 // An open-loop load is found too heavy by the time away from faults, so the reason must come from that time too.
                 let is_open_loop = self.run.terms().is_some_and(|terms| !terms.arrivals.is_closed());
-                let calm = timeline.longest_calm().filter(|_| is_open_loop && pressure.demand == Demand::Exceeded);
-                bottleneck::decide(calm.map(|calm| evidence_in(Some(calm))).as_ref().unwrap_or(&resources), &pressure)
+                match timeline.longest_calm().filter(|_| is_open_loop && pressure.demand == Demand::Exceeded) {
+                    Some(calm) => {
+                        bottleneck::decide(&evidence_in(Some(calm.clone())), &self.statistics.pressure_in(&calm, operation, pressure))
+                    }
+                    None => bottleneck::decide(&resources, &pressure),
+                }
             } else {
                 LimitResult::default()
             },
@@ -95,7 +99,7 @@ impl Symptoms<'_> {
             members_on_this_host: self.run.info.testbed.members_on_this_host,
             shares_node_with_member: coordinator_shares_node_with_member(&self.run.info.pods),
             members: statistics.resources.members().count(),
-            unused_members: statistics.unused_members(),
+            unused_members: statistics.unused_members(&statistics.timeline.load().unwrap_or_default()),
             slowdown: statistics.impact.as_ref().and_then(Slowdown::of),
         }
     }

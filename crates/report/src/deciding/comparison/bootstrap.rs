@@ -125,13 +125,8 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
         parts.into_iter().filter_map(|(metric, part)| measure(metric, None, 0.0, &|run, _| Some(quotients(run, part)))).collect_vec();
     for operation in Metric::OPERATIONS {
         let tag = tag(operation, Clock::Response);
-        let latencies = |run: &Run, figure: &Figure| {
-            // The log lacks the sold-out responses. If slow ones raised the figure, the run's latencies are scaled to give that figure.
-            let factor = figure.without_refusals().filter(|without| *without > 0.0).map_or(1.0, |without| figure.value / without);
-            let scaled = |(microseconds, count): &(u64, u64)| ((*microseconds as f64 * factor).round() as u64, *count);
-            let interval = |latencies: &Latencies| Interval { latencies: latencies.iter().map(scaled).collect(), ..Interval::default() };
-            Some(run.latency.get(&tag)?.values().map(interval).collect())
-        };
+        let interval = |latencies: &Latencies| Interval { latencies: latencies.clone(), ..Interval::default() };
+        let latencies = |run: &Run, _: &Figure| Some(run.latency.get(&tag)?.values().map(interval).collect());
         if operation == Timed::SoldPurchase && !names_sales(named) && runs().all(has_sold_all) {
             continue;
         }
@@ -163,7 +158,7 @@ fn has_sold_all(run: &Run) -> bool {
 /// counts even if its own percentile is below it. It is in microseconds.
 fn shortest_bound(figure: &Figure) -> Option<f64> {
     let of_latency = figure.unmeasured().shortest_bound_ms.map(|ms| (ms * 1e3).round());
-    of_latency.or(figure.is_lower_bound().then_some(0.0))
+    of_latency.or(figure.is_open_ended().then_some(0.0))
 }
 
 /// The whole load of runs with faults, and each of their faults if there are several and all runs have the same.

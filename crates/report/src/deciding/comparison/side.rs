@@ -18,7 +18,7 @@ use ticketcd_history::run_info::Profile;
 use super::intended::etcd_flag;
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::stored::{FILE_BYTES_MAX, Rebuild, Stored, is_plain_name, read_matrix};
+use crate::deciding::stored::{FILE_BYTES_MAX, Rebuild, Stored, StoredError, is_plain_name, read_matrix};
 use crate::measuring::figure::Figure;
 
 /// A run that takes part in a comparison.
@@ -82,11 +82,12 @@ pub type Side = [Run];
 
 /// A run directory cannot be compared.
 #[derive(Debug, thiserror::Error)]
-#[error("{problem}\n`ticketcd report {}` writes the files of a recorded run again.", directory.display())]
-pub struct SideError {
-    /// Which file, and what is wrong with it.
-    problem: String,
-    directory: PathBuf,
+pub enum SideError {
+    /// `problem` says which file, and what is wrong with it.
+    #[error("{problem}\n`ticketcd report {}` writes the files of a recorded run again.", directory.display())]
+    File { problem: String, directory: PathBuf },
+    #[error("{0}\nRestore its history, or record the run again.")]
+    Outdated(StoredError),
 }
 
 /// Reads the runs of a side.
@@ -165,14 +166,17 @@ impl Run {
     }
 
     fn read(directory: &Path, rebuild: Rebuild<'_>) -> Result<Self, SideError> {
-        let failed = |problem: String| SideError { problem, directory: directory.to_owned() };
+        let failed = |problem: String| SideError::File { problem, directory: directory.to_owned() };
         let path = |name: &str| directory.join(name).display().to_string();
         let bytes = |name: &str| {
             let unreadable = |error: RunFileError| failed(format!("cannot read {}: {}", path(name), io_reason(&error.into())));
             run_file::read(directory, name, FILE_BYTES_MAX).map_err(unreadable)
         };
         let shape = |name: &str| failed(format!("{} does not have the shape that this version of ticketcd writes", path(name)));
-        let stored = Stored::read(directory, rebuild).map_err(|error| failed(error.to_string()))?;
+        let stored = Stored::read(directory, rebuild).map_err(|error| match error {
+            StoredError::NotRebuilt { .. } => SideError::Outdated(error),
+            _ => failed(error.to_string()),
+        })?;
         let mut log = Vec::new();
         match &stored {
             Stored::Current(_) => log = bytes("latency.hlog")?,

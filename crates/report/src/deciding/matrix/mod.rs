@@ -357,12 +357,13 @@ impl MatrixRow {
 }
 
 fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
-    result.figures.of_whole_load().filter(|(_, figure)| figure.is_lower_bound()).map(|(name, _)| name.to_owned()).collect()
+    result.figures.of_whole_load().filter(|(_, figure)| figure.is_open_ended()).map(|(name, _)| name.to_owned()).collect()
 }
 
 /// The figures of a run, with the rates that it had after a slow start.
 fn steady_figures(result: &RunResult) -> BTreeMap<String, f64> {
-    let mut figures: BTreeMap<_, _> = result.figures.of_whole_load().map(|(name, figure)| (name.to_owned(), figure.value)).collect();
+    let mut figures: BTreeMap<_, _> =
+        result.figures.of_whole_load().map(|(name, figure)| (name.to_owned(), figure.compared_value())).collect();
     let load = &result.load;
     let Some(start) = load.slow_start.filter(|_| load.operations_per_second > 0.0) else { return figures };
     // Keys and grants come in a fixed proportion to the operations.

@@ -279,6 +279,19 @@ fn failures_away_from_faults_have_their_own_cause() {
 }
 
 #[test]
+fn conflicts_during_a_fault_are_not_those_of_the_calm_time() {
+    let mut history = History::lasting(20_000 * MS);
+    history.fault(2_000 * MS, 6_000 * MS);
+    for (sent, holds) in (3_000..3_030).map(|at| (at, false)).chain((15_000..15_010).map(|at| (at, true))) {
+        history.operation(Purpose::Update, [sent * MS, (sent + 1) * MS], Some(holds));
+    }
+    let statistics = history.into_run().report.statistics;
+    let calm = statistics.timeline.longest_calm().unwrap();
+    assert_eq!((calm.from, calm.until), (9_000 * MS, 20_000 * MS));
+    assert_eq!([statistics.attempts_lost_share(), statistics.attempts_lost_share_in(&calm)], [0.75, 0.0]);
+}
+
+#[test]
 fn a_fault_after_the_sale_is_not_said_to_have_met_no_purchase() {
     assert_eq!(Gap::AfterSale.to_string(), "the sale was already over, so the fault could not interrupt it");
 }
