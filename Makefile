@@ -81,7 +81,7 @@ build:
 
 # The screens that snapshot tests hold; review the difference before you commit it.
 snapshots:
-	INSTA_UPDATE=always $(CARGO) test --locked --test it -- screens
+	INSTA_UPDATE=always $(CARGO) test --locked --test it -- screens stored_
 
 # Random scenarios on the newest known-good release, for 20 minutes: HUNT_FLAGS="--seed 7 --runs 50" for others.
 hunt: build
