@@ -151,6 +151,11 @@ fn every_dependency_is_used_by_its_package() {
     }
 }
 
+/// Whether a module of this name is compiled only for tests.
+fn is_of_tests(name: &str) -> bool {
+    name.ends_with("tests") || ["known_answers", "testing", "properties"].contains(&name)
+}
+
 /// The modules that each top-level module of a crate uses, tests apart.
 fn module_uses(crate_source: &Path) -> BTreeMap<String, BTreeSet<String>> {
     module_uses_within(crate_source, None)
@@ -164,7 +169,7 @@ fn module_uses_within(crate_source: &Path, folder: Option<&str>) -> BTreeMap<Str
     for file in rust_files(&directory) {
         let relative = file.strip_prefix(&directory).unwrap().with_extension("");
         let mut path: Vec<&str> = relative.iter().map(|part| part.to_str().unwrap()).collect();
-        if path == [top] || path.last().is_some_and(|name| name.ends_with("tests")) {
+        if path == [top] || path.iter().any(|name| is_of_tests(name)) {
             continue;
         }
         if path.last() == Some(&"mod") {
@@ -252,10 +257,7 @@ fn the_report_measures_then_decides_then_renders() {
 
 /// The lines of the product's code in these folders that match, each as `path:number: line`. Tests and comments are left out.
 fn matching_lines(folders: &[&str], pattern: &Regex) -> Vec<String> {
-    let is_test = |part: &std::ffi::OsStr| {
-        let name = part.to_str().unwrap().trim_end_matches(".rs");
-        name.ends_with("tests") || ["known_answers", "testing", "properties"].contains(&name)
-    };
+    let is_test = |part: &std::ffi::OsStr| is_of_tests(part.to_str().unwrap().trim_end_matches(".rs"));
     let mut found = Vec::new();
     for file in folders.iter().flat_map(|folder| rust_files(&root().join(folder))) {
         let (path, source) = (file.strip_prefix(root()).unwrap(), fs::read_to_string(&file).unwrap());

@@ -22,6 +22,7 @@ use ticketcd_report::in_flight::InFlight;
 use ticketcd_report::latency::{Clock, LatencyLine, Statistic, Timed};
 use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting};
 use ticketcd_report::objectives::{ObjectiveOutcome, ObjectiveResult};
+use ticketcd_report::operations::OutcomeCounts;
 use ticketcd_report::orders::OrderCounts;
 use ticketcd_report::result::TicketsResult;
 use ticketcd_report::statistics::{FairnessResult, LoadResult, RejectedOrders, WarmUpResult};
@@ -131,6 +132,8 @@ fn whole_run() -> RunResult {
             RejectedOrders { cause: RejectionCause::RefusedByEtcd, orders: 6 },
         ],
         unknown: 17,
+        failed_operations: 63,
+        outcomes: OutcomeCounts { succeeded: 5_937, errors: 46, timed_out: 17, shed: 120, ..OutcomeCounts::default() },
         order_outcomes: Some(OrderCounts { sold: 4_718, sold_out: 1_158, gave_up: 61, failed: 63, ..OrderCounts::default() }),
         members: Some(Pinning::Failover),
         began_seconds: 4.2,
@@ -292,9 +295,10 @@ fn a_matrix() {
     let fairness = FairnessResult { buyers_tried: 64, buyers_served: 31, largest_share: Some(0.175) };
     let line = &whole_run().latency[0];
     let latency = |statistic| (Metric::Latency { operation: line.operation, clock: line.clock, statistic }, line.figure(statistic).value);
-    let figures = |purchases_per_second| {
+    let figures = |purchases_per_second, conflict_share| {
         let rates = [(Metric::PurchasesPerSecond, purchases_per_second), (Metric::OperationsPerSecond, 600.0), (Metric::ShedShare, 0.0)];
-        let all = rates.into_iter().chain([Statistic::P50, Statistic::P95, Statistic::P99].map(latency));
+        let rates = rates.into_iter().chain([(Metric::ConflictShare, conflict_share)]);
+        let all = rates.chain([Statistic::P50, Statistic::P95, Statistic::P99].map(latency));
         all.map(|(metric, value)| (metric, Period::Steady, Figure::exact(value, metric.unit())))
     };
     let row = |strategy: &str, sold, conflict| MatrixRow {
@@ -302,7 +306,7 @@ fn a_matrix() {
         ..MatrixRow::new(
             &RunResult {
                 strategy: strategy.into(),
-                figures: figures(sold as f64 / 5.0).collect(),
+                figures: figures(sold as f64 / 5.0, conflict as f64 / (sold + conflict + 63) as f64).collect(),
                 load: LoadResult {
                     sold,
                     sold_out: 0,

@@ -68,7 +68,7 @@ fn the_hold_for_a_fault_is_not_the_outage_of_the_fault_before_it() {
 #[test]
 fn a_slow_link_is_not_charged_with_the_outage_of_a_power_loss() {
     let summary = summary("fault-in-an-outage", 0);
-    assert_says(&summary, &["2 power loss all 2.5 s 53 3.5 s 272", "272 failed", "includes 150 timeouts, but not 122 errors"]);
+    assert_says(&summary, &["2 power loss all 3.9 s 53 3.5 s 272", "272 failed", "includes 150 timeouts, but not 122 errors"]);
     assert_eq!(summary.matches("3.5 s").count(), 1, "{summary}");
 }
 

@@ -31,7 +31,7 @@ use crate::measuring::coverage::Coverage;
 use crate::measuring::drift::DriftResult;
 use crate::measuring::drivers::DriverResult;
 use crate::measuring::fault_kinds::FaultKindResult;
-use crate::measuring::figures::Figures;
+use crate::measuring::figures::{Figures, a_line_each};
 use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
 use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::majority::WriteWithoutMajority;
@@ -135,13 +135,17 @@ pub struct RunResult {
     /// What the members and this machine were busy with meanwhile.
     pub resources: ResourcesResult,
     /// How long operations took.
+    #[serde(serialize_with = "a_line_each")]
     pub latency: Vec<LatencyLine>,
     /// The same in full: for the steady phase of every kind of operation, and around each fault of the most important one.
     #[serde(rename = "spectra")]
+    #[serde(serialize_with = "a_line_each")]
     pub distributions: Vec<PercentileDistribution>,
     /// The counted load, second by second. A load of more than 65 minutes has at most 600 longer intervals.
+    #[serde(serialize_with = "a_line_each")]
     pub series: Vec<SecondResult>,
     /// The latency at each member, and each member's figures over time.
+    #[serde(serialize_with = "a_line_each")]
     pub member_figures: Vec<MemberFigures>,
     /// What stands out about the members: a slow one, slow disks, or a database or memory that keeps growing.
     pub member_remarks: Vec<MemberRemark>,
@@ -151,6 +155,7 @@ pub struct RunResult {
     /// Elections that produced a leader in the measurement window; none if no member ever reported a leader.
     pub leader_changes: Option<u64>,
     /// The stock of the events that sold most, over time.
+    #[serde(serialize_with = "a_line_each")]
     pub stock: Vec<EventStock>,
     /// Who led the cluster, in order of time. Between two periods it had no leader.
     pub leadership: Vec<LeaderPeriod>,

@@ -250,7 +250,7 @@ impl<'run> Facts<'run> {
         let outage = whole.write_outage.filter(|outage| !is_calm || !result.is_sale() && outage.seconds >= STALL_SECONDS);
         Some(Availability {
             whole: availability,
-            is_of_web_shop: self.has_web_shop(),
+            is_of_web_shop: self.has_orders_over_http(),
             was_slowed: result.was_slowed(),
             failed_operations: (whole.failed_requests > 0 && whole.failed_requests != failed).then_some(failed),
             write_outage: self.pause(outage).zip(outage.map(|outage| result.load.began_seconds + outage.start_seconds)),

@@ -169,7 +169,7 @@ impl<'run> Facts<'run> {
     }
 
     /// Whether the buyers ordered from a web shop.
-    pub(crate) fn has_web_shop(self) -> bool {
+    pub(crate) fn has_orders_over_http(self) -> bool {
         self.result.sources().api.is_some()
     }
 

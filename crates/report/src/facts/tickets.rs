@@ -122,7 +122,9 @@ impl<'run> Facts<'run> {
     fn health(self, tickets: &TicketsResult) -> Health {
         if let Some(oversold) = oversold(self.result) {
             Health::Oversold(oversold)
-        } else if let Some(harm) = behind_tickets_sold(self.result) {
+        } else if let Some(harm) =
+            behind_tickets_sold(self.result).filter(|_| tickets.sold <= tickets.stock || !self.is_violated(&oversell::CHECK))
+        {
             Health::Harmed(harm)
         } else if self.is_violated(&oversell::CHECK) {
             Health::LimitsLeft

@@ -12,7 +12,6 @@ use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultTarget, Link, MaintenanceStep, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 
-use crate::measuring::operations::Sample;
 use crate::measuring::spool::{Record, Spool};
 use crate::measuring::windows::{FOLLOW_ON_TIME, FaultHistory, FaultResult, SECOND, Timeline};
 use crate::numbers::count;
@@ -247,7 +246,8 @@ pub(crate) struct FailedOperations {
 }
 
 impl FailedOperations {
-    pub(crate) fn add(&mut self, attempt: FailedAttempt, error: &str, operation: &Sample) {
+    /// `due` and `done` are the times of the whole operation.
+    pub(crate) fn add(&mut self, attempt: FailedAttempt, error: &str, [due, done]: [Nanos; 2], is_order: bool) {
         let known = self.errors.iter().position(|known| known == error);
         if known.is_none() && self.errors.len() < ERRORS_MAX {
             self.errors.push(error.to_owned());
@@ -255,7 +255,7 @@ impl FailedOperations {
             self.errors.push("another error".to_owned());
         }
         let error = known.unwrap_or(self.errors.len() - 1);
-        let failed = Failed { attempt, error, due: operation.due, done: operation.done(), is_order: operation.order.is_some() };
+        let failed = Failed { attempt, error, due, done, is_order };
         self.failed.push((attempt.done, failed));
     }
 
@@ -345,8 +345,7 @@ mod tests {
         ] {
             let cause = FailureCause::of(code, message);
             let (sent, done) = (at * SECOND, at * SECOND + 1);
-            let operation = Sample::new(ticketcd_history::annotation::Purpose::Put, sent, sent, done, false);
-            failed.add(FailedAttempt { member: Some(MemberIndex(member)), cause, sent, done }, message, &operation);
+            failed.add(FailedAttempt { member: Some(MemberIndex(member)), cause, sent, done }, message, [sent, done], false);
         }
         let described: Vec<FaultResult> = timeline.faults.iter().map(|fault| fault.described.clone()).collect();
         let phrases: Vec<String> = failed.groups(&timeline).iter().map(|group| group.phrase(&described)).collect();

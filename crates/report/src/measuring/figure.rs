@@ -105,6 +105,7 @@ pub(crate) enum Precision {
         #[schemars(with = "Option<f64>")]
         at_most: f64,
         /// Shed operations make a service time uncertain without giving it a lower bound, because they were never sent.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_lower_bound: bool,
         timeout: Timeout,
         /// If the value includes the sold-out responses, because they raise it: what it is without them.

@@ -3,7 +3,8 @@
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::ser::{Error as _, SerializeSeq as _};
+use serde::{Deserialize, Serialize, Serializer};
 use ticketcd_base::settings::metric::{Access, Metric, Unit};
 use ticketcd_base::settings::period::{Period, When};
 
@@ -86,7 +87,16 @@ pub(crate) fn read(wanted: &[(Metric, Period)], statistics: &Statistics, lines: 
 
 /// Every figure that was measured.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Figures(Vec<StoredFigure>);
+pub struct Figures(#[serde(serialize_with = "a_line_each")] Vec<StoredFigure>);
+
+/// Writes each row of a table of numbers on one line. A line for each number would double the size of `result.json`.
+pub(crate) fn a_line_each<Row: Serialize, S: Serializer>(rows: &[Row], serializer: S) -> Result<S::Ok, S::Error> {
+    let mut lines = serializer.serialize_seq(Some(rows.len()))?;
+    for row in rows {
+        lines.serialize_element(&serde_json::value::to_raw_value(row).map_err(S::Error::custom)?)?;
+    }
+    lines.end()
+}
 
 /// A metric's figure in one part of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -97,8 +107,9 @@ struct StoredFigure {
     scope: Scope,
     #[serde(flatten)]
     figure: Figure,
-    /// The least and the most that the true value can be. The second is null if there is no upper limit.
-    range: (f64, Option<f64>),
+    /// The least and the most that the true value can be. The second is null if there is no upper limit. An exact figure has no range.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    range: Option<(f64, Option<f64>)>,
     /// What ticketcd itself did that may have changed the figure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     doubts: Vec<Doubt>,
@@ -107,7 +118,7 @@ struct StoredFigure {
 impl StoredFigure {
     fn new(metric: Metric, scope: Scope, figure: Figure, doubts: Vec<Doubt>) -> Self {
         let [least, most] = figure.range();
-        Self { metric: metric.to_string(), scope, figure, range: (least, most.is_finite().then_some(most)), doubts }
+        Self { metric: metric.to_string(), scope, figure, range: (least < most).then(|| (least, most.is_finite().then_some(most))), doubts }
     }
 
     /// The pauses of a load that ticketcd slowed down look like outages, so such an outage says nothing beside another run's.

@@ -329,7 +329,7 @@ impl Statistics {
         let error = failed.error.as_deref();
         let cause = error.map_or(FailureCause::Timeout, FailureCause::of_text);
         let attempt = failed.attempt.unwrap_or(FailedAttempt { member: None, cause, sent: sample.due, done: sample.done() });
-        self.failed_operations.add(attempt, error.unwrap_or_default(), sample);
+        self.failed_operations.add(attempt, error.unwrap_or_default(), [sample.due, sample.done()], sample.order.is_some());
         if let Some(error) = error {
             self.errors.count_operation(error);
         }

@@ -29,6 +29,8 @@ type Column<'table> = (&'table str, bool, &'table dyn Fn(&Fault<'_>) -> Option<S
 /// What differs between the tables of a short and of a full summary.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct FaultColumns {
+    /// Whether the heading of the times says where they count from, because no sentence does.
+    pub(crate) names_zero: bool,
     pub(crate) omits_time_without_leader: bool,
 }
 
@@ -48,7 +50,7 @@ pub(crate) fn fault_table(faults: &Faults<'_>, shown: FaultColumns) -> Table {
     let in_flight = if has_slow_recovery { "#in flight" } else { &format!("#{}s in flight", unit.noun) };
     let columns: [Column<'_>; 9] = [
         ("#sold by then", is_by_sales, &|fault| fault.tickets_sold.map(count)),
-        ("#at", !is_by_sales, &|fault| fault.start_seconds.map(seconds)),
+        (if shown.names_zero { "#into run" } else { "#at" }, !is_by_sales, &|fault| fault.start_seconds.map(seconds)),
         ("#took", has_maintenance, &|fault| fault.step.filter(|(took, _)| *took > 0.0).map(|(took, _)| milliseconds(took * 1e3))),
         (in_flight, true, &|fault| fault.in_flight.map(unit.count).map(count)),
         ("#without leader", !shown.omits_time_without_leader, &|fault| fault.without_leader.map(Outage::length)),

@@ -121,7 +121,7 @@ fn add_outcomes(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
     if !are_failures_shown {
         lines.add("Failed", failed(&failures));
     }
-    if facts.has_web_shop() {
+    if facts.has_orders_over_http() {
         lines.add("Unknown", unknown_orders(facts));
     }
 }
@@ -133,7 +133,7 @@ fn add_speed(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
     let grants = details.grants_per_second.map(|grants| format!("locks granted: {}", rate(grants)));
     lines.add("Throughput", [speed, keys, grants].into_iter().flatten());
     if let Some(line) = facts.main_latency().filter(|_| facts.has_main_operation()) {
-        lines.add("Latency", latency(line, facts.has_web_shop(), choice.is_short));
+        lines.add("Latency", latency(line, facts.has_orders_over_http(), choice.is_short));
     }
     lines.add("Afterwards", facts.afterwards().as_ref().map(afterwards));
     lines.add("Delays", delays(facts, choice.is_short));
@@ -196,7 +196,7 @@ pub(crate) fn details(facts: Facts<'_>) -> Vec<Line> {
     let rejections =
         details.rejections.iter().map(|rejected| format!("{} × {}", count(rejected.orders), rejected.cause.in_words())).join(", ");
     lines.add("Causes", (!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")));
-    if !facts.has_web_shop() {
+    if !facts.has_orders_over_http() {
         lines.add("Unknown", unknown_orders(facts));
     }
     lines.add("Clients", details.pinning.map(|mode| clients(mode).to_owned()));

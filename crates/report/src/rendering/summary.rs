@@ -512,9 +512,14 @@ impl<'run> Summary<'run> {
             return;
         }
         let began = self.facts.offer().from_seconds;
-        let columns = FaultColumns { omits_time_without_leader: self.says_things_once && self.facts.is_sale() };
+        // The explanation of a violation or an incident has times too, and one sentence serves for all of them.
+        let has_other_times = self.facts.judgement().verdict == RunVerdict::Violation || !self.facts.incidents().is_empty();
+        let columns = FaultColumns {
+            names_zero: self.says_things_once && !has_other_times,
+            omits_time_without_leader: self.says_things_once && self.facts.is_sale(),
+        };
         self.blocks.extend(spaced_table(fault_table(&self.faults, columns)));
-        let explains_times = began > 0.0 && !self.faults.is_timed_by_sales;
+        let explains_times = began > 0.0 && !columns.names_zero && !self.faults.is_timed_by_sales;
         if explains_times && listed(&self.faults).iter().any(|fault| fault.start_seconds.is_some()) {
             self.line("  ", &format!("Times count from the start of the run. The measurement began at {}.", seconds(began)));
         }

@@ -121,7 +121,7 @@ fn the_shop_is_blamed_only_if_the_checks_clear_etcd() {
     let conclusion = conclusion(&result);
     assert!(conclusion.headline.ends_with("etcd violated a guarantee: it answered requests from outdated data."), "{conclusion:?}");
     assert_eq!(kinds(&conclusion), ["lost_update", "stale_read"]);
-    assert_eq!(conclusion.sentences()[1..], ["That may be the cause, but the checks do not rule out the purchase strategy `naive`."]);
+    assert_eq!(conclusion.sentences()[2..], ["That may be the cause, but the checks do not rule out the purchase strategy `naive`."]);
 }
 
 /// A sale by seat with 424 lost orders, and with this `evidence` about them.

@@ -250,6 +250,7 @@ fn repeated_runs_report_their_objectives_and_a_slowed_load() {
     for outcome in ["met", "unknown", "met"] {
         let objectives = serde_json::json!([{
             "metric": "outage.write.max", "phase": "steady", "below": "5s", "unit": "milliseconds", "outcome": outcome, "sentence": "",
+            "is_lower_bound": false,
         }]);
         let objectives = serde_json::from_value(objectives).unwrap();
         matrix.add(MatrixRow { objectives, was_slowed: outcome == "unknown", ..run("run", &[("operations_per_second", 100.0)]) });

@@ -128,7 +128,7 @@ fn the_parts_of_the_orders_add_up_and_a_rejection_has_its_cause() {
     let checks = ledger(&[("acknowledged", 111)]);
     let text = verbose(&RunResult { load, checks, ..describe(RunInfo::default()) }, Screen::plain(200));
     for part in [
-        "  Orders       209 = 100 sold + 58 sold out + 51 failed\n",
+        "  Orders       209 = 100 sold + 58 sold out + 6 declined + 45 failed\n",
         "  Causes       of failed or declined orders: 40 × member unavailable, 6 × reserved but not paid\n",
         "measured from 2.5 s to 12.5 s: 209 operations offered, 604 completed (209 orders + 395 other)",
         "  Warm-up      7 orders sold and 1 cancelled before the measurement window",
