@@ -32,9 +32,9 @@ pub enum ListingError {
     InSheet { error: Box<ListingError>, sheet: String },
     #[error("line {line} is not UTF-8, although the rest of the file is; type the accents and symbols in that line again")]
     MixedEncodings { line: usize },
-    #[error("line {line} is neither UTF-8 nor {encoding}; save the file as UTF-8")]
+    #[error("line {line} is not in {encoding}; save the file as UTF-8, or name its encoding, as in --set dataset.encoding=macintosh")]
     OtherEncoding { line: usize, encoding: &'static str },
-    #[error("\"{}\" is not an encoding that ticketcd knows; set dataset.encoding to one such as windows-1252, or save the file as UTF-8", cell(.0))]
+    #[error("\"{}\" is not an encoding that ticketcd knows; set dataset.encoding to one such as windows-1252 or macintosh, or save the file as UTF-8", cell(.0))]
     UnknownEncoding(String),
     #[error("it is empty; begin it with the header `{HEADER}`, and add one row for each ticket type")]
     Empty,

@@ -90,7 +90,8 @@ fn parse_csv(bytes: &[u8], names: &ColumnNames, encoding: Option<&str>) -> Resul
     let listing = Sheet::parse(&decoded.text, names).and_then(|sheet| listing_of(&sheet));
     let Some(encoding) = decoded.guessed else { return listing };
     let mut listing = listing.map_err(|error| ListingError::InGuessedEncoding { error: Box::new(error), encoding })?;
-    listing.remarks.insert(0, format!("the catalogue was read as {encoding}; if names look wrong, save it as UTF-8"));
+    let advice = "save it as UTF-8, or name its encoding, as in --set dataset.encoding=macintosh";
+    listing.remarks.insert(0, format!("the catalogue was read as {encoding}; if names look wrong, {advice}"));
     Ok(listing)
 }
 
