@@ -1,7 +1,7 @@
 //! Why the load was as fast as it was, and why its timings may mislead. Unlike the other facts, these are inferred.
 
 use super::Facts;
-use crate::measuring::bottleneck::{LimitKind, disturbance};
+use crate::measuring::bottleneck::{LimitKind, LimitResult, disturbance};
 use crate::measuring::drift::DriftResult;
 use crate::measuring::settling::SteadyState;
 
@@ -33,10 +33,12 @@ impl<'run> Facts<'run> {
         let includes_users_program = !result.sources().has_planned_requests;
         let disturbance = disturbance(&result.resources, result.members.len()).map(|share| Disturbance { share, includes_users_program });
         let has_stalls = result.has_faults() || !self.incidents().is_empty();
+        // A search names the bottleneck of the step that was too much. That of its whole load would mix all of its rates.
+        let limit = result.capacity.is_none().then_some(&result.limited_by);
         Diagnosis {
-            bottleneck: result.limited_by.shown(),
+            bottleneck: limit.and_then(LimitResult::shown),
             is_bottleneck_the_disturbance: disturbance.is_some() && result.limited_by.by == LimitKind::OtherPrograms,
-            near_limit: &result.limited_by.also,
+            near_limit: limit.map_or(&[], |limit| &limit.also),
             unsettled: result.load.steady_state.and_then(SteadyState::obstacle),
             disturbance,
             stall_caveat: if has_stalls { result.load.stall_caveat() } else { None },
