@@ -157,7 +157,7 @@ fn whole_run() -> RunResult {
         tickets_sold: None,
         instances: Vec::new(),
         events: Vec::new(),
-        failed_operations: None,
+        failed_operations: Some(63),
         shed_operations: 0,
         availability: Some(cost.clone()),
         in_flight: Some(InFlight { orders: 1_890, transactions: 1_204, requests: 1_777 }),

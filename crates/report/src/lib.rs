@@ -4,6 +4,8 @@
 
 pub mod numbers;
 
+mod json;
+
 mod table;
 
 mod measuring;

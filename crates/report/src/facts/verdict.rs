@@ -117,7 +117,7 @@ impl<'run> Facts<'run> {
     }
 
     /// What the description of a web shop leaves unchecked.
-    pub(crate) fn unchecked_in_web_shop(self) -> Option<String> {
+    pub(crate) fn unchecked_behind_api(self) -> Option<String> {
         web_shop::unchecked(self.result)
     }
 
@@ -128,7 +128,7 @@ impl<'run> Facts<'run> {
         if result.verdict != RunVerdict::Pass {
             return None;
         }
-        if let Some(gaps) = self.unchecked_in_web_shop() {
+        if let Some(gaps) = self.unchecked_behind_api() {
             return Some(coverage.missed_line().map_or_else(|| gaps.clone(), |missed| format!("{missed} {gaps}")));
         }
         if result.is_sale() && self.tests_etcd() { coverage.summary_of_sale(result) } else { coverage.summary_for(result.program.as_ref()) }

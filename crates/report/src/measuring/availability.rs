@@ -45,6 +45,7 @@ pub struct LoadAvailability {
     /// The length of each of `intervals`, seconds: a tenth, or more in a load of over a minute.
     pub interval_seconds: f64,
     /// The requests that ended in each interval, from the start of the counted load.
+    #[serde(serialize_with = "crate::json::a_line_each")]
     pub intervals: Vec<RequestCounts>,
 }
 

@@ -98,7 +98,7 @@ pub(crate) enum Precision {
     Operations {
         /// How many operations have a latency, or a lower bound of it.
         timed: u64,
-        #[serde(default, skip_serializing_if = "Unmeasured::is_nothing")]
+        #[serde(default, skip_serializing_if = "Unmeasured::is_nothing", serialize_with = "crate::json::without_zeros")]
         unmeasured: Unmeasured,
         /// The value if they had never ended, and if slow errors counted too. It may be infinite.
         #[serde(with = "unbounded")]
@@ -107,6 +107,7 @@ pub(crate) enum Precision {
         /// Shed operations make a service time uncertain without giving it a lower bound, because they were never sent.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_lower_bound: bool,
+        #[serde(default, skip_serializing_if = "Timeout::is_of_load")]
         timeout: Timeout,
         /// If the value includes the sold-out responses, because they raise it: what it is without them.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -141,16 +142,24 @@ pub(crate) enum Unfinished {
 }
 
 /// Whose timeout cuts an operation short.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Timeout {
+    #[default]
     Load,
     Program,
     Maintenance,
 }
 
+impl Timeout {
+    fn is_of_load(&self) -> bool {
+        *self == Self::Load
+    }
+}
+
 /// The operations of a latency line whose latency was not measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
 pub struct Unmeasured {
     /// Operations that timed out. Each counts with the time that its client waited, as a lower bound.
     pub timed_out: u64,

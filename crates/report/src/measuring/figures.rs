@@ -3,11 +3,11 @@
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
-use serde::ser::{Error as _, SerializeSeq as _};
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Access, Metric, Unit};
 use ticketcd_base::settings::period::{Period, When};
 
+use crate::json::a_line_each;
 use crate::measuring::doubts::{self, Doubt, timed};
 use crate::measuring::figure::{Figure, Measured};
 use crate::measuring::latency::LatencyLine;
@@ -88,15 +88,6 @@ pub(crate) fn read(wanted: &[(Metric, Period)], statistics: &Statistics, lines: 
 /// Every figure that was measured.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Figures(#[serde(serialize_with = "a_line_each")] Vec<StoredFigure>);
-
-/// Writes each row of a table of numbers on one line. A line for each number would double the size of `result.json`.
-pub(crate) fn a_line_each<Row: Serialize, S: Serializer>(rows: &[Row], serializer: S) -> Result<S::Ok, S::Error> {
-    let mut lines = serializer.serialize_seq(Some(rows.len()))?;
-    for row in rows {
-        lines.serialize_element(&serde_json::value::to_raw_value(row).map_err(S::Error::custom)?)?;
-    }
-    lines.end()
-}
 
 /// A metric's figure in one part of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -34,6 +34,7 @@ const STALL_US: u64 = 64_000;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ResourcesResult {
     /// The members that could be read at least twice, in their order.
+    #[serde(serialize_with = "crate::json::a_line_each")]
     pub members: Vec<MemberResources>,
     /// Typical latency of a proposal: the pending proposals of all members, divided by the entries applied per second.
     pub proposal_ms: Option<f64>,

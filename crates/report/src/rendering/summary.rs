@@ -279,7 +279,7 @@ impl<'run> Summary<'run> {
         } else {
             let steps = listed(&self.faults).into_iter().filter_map(|fault| Some(format!("fault {}: {}", fault.number, fault.step?.1)));
             self.label_all("Step", &steps.collect_vec());
-            self.label_all("Untested", &Vec::from_iter(facts.unchecked_in_web_shop()));
+            self.label_all("Untested", &Vec::from_iter(facts.unchecked_behind_api()));
             self.notes("Note");
             self.impact();
             self.folded_details();
@@ -307,7 +307,7 @@ impl<'run> Summary<'run> {
             self.checks();
             self.revenue();
             self.labelled_group(self.facts.coverage());
-            self.blocks.extend(self.facts.unchecked_in_web_shop().map(|sentence| Block::Labelled("", sentence)));
+            self.blocks.extend(self.facts.unchecked_behind_api().map(|sentence| Block::Labelled("", sentence)));
             return self.blocks.push(Block::Gap);
         }
         if self.is_short

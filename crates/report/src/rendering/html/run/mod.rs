@@ -108,7 +108,7 @@ impl<'run> Page<'run> {
     /// What qualifies the headline figures. A disturbance comes first, because it may be the cause of the remarks about members.
     fn warnings(&self) -> Vec<(&'static str, String)> {
         let as_sentence = |text: &str| format!("{}.", capitalized(text));
-        let mut warnings = Vec::from_iter(self.facts.unchecked_in_web_shop().map(|sentence| ("Untested", sentence)));
+        let mut warnings = Vec::from_iter(self.facts.unchecked_behind_api().map(|sentence| ("Untested", sentence)));
         let disturbed = self.diagnosis.disturbance.map(load_lines::disturbed);
         warnings.extend(disturbed.map(|text| (load_lines::DISTURBED, as_sentence(&text))));
         warnings.extend(self.diagnosis.stall_caveat.map(|caveat| ("Caveat", as_sentence(caveat))));
