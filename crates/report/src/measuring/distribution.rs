@@ -132,13 +132,19 @@ impl Distribution {
     pub(crate) fn at_most_with_errors(mut self, statistic: Statistic) -> f64 {
         let errors = self.left_out.take().filter(|_| statistic != Statistic::Stddev);
         let errors = errors.iter().flat_map(Histogram::iter_recorded).map(|error| (error.value_iterated_to(), error.count_at_value()));
-        for (microseconds, operations) in errors.collect::<Vec<_>>().into_iter().rev() {
-            if microseconds as f64 / 1e3 <= self.at_most(statistic) {
-                break;
+        let errors: Vec<_> = errors.enumerate().collect();
+        let with_errors_from = |first: usize| {
+            let mut with = self.clone();
+            for (_, (microseconds, operations)) in &errors[first..] {
+                with.measured.iter_mut().chain([&mut with.histogram]).for_each(|histogram| record(histogram, *microseconds, *operations));
             }
-            self.measured.iter_mut().chain([&mut self.histogram]).for_each(|histogram| record(histogram, microseconds, operations));
-        }
-        self.at_most(statistic)
+            with.at_most(statistic)
+        };
+        // An error raises the statistic if it is above what the slower ones make of it. Those that do are the slowest, and a sale has
+        // thousands, so they are found by bisection.
+        with_errors_from(
+            errors.partition_point(|(position, (microseconds, _))| *microseconds as f64 / 1e3 <= with_errors_from(position + 1)),
+        )
     }
 
     /// The statistic over the given number of operations, assuming that every unmeasured one took for ever.
