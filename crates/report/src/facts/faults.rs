@@ -269,3 +269,20 @@ impl<'run> Facts<'run> {
         outages.iter().map(|outage| outage.seconds).max_by(f64::total_cmp).filter(|_| have_ended)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::deciding::result::RunResult;
+
+    #[test]
+    fn the_time_in_which_nobody_tried_to_buy_is_no_pause_of_sales() {
+        let pause = |is_lower_bound| {
+            let write_outage = Some(Outage { start_seconds: 1.0, seconds: 1.1, is_lower_bound });
+            let availability = Some(AvailabilityResult { write_outage, ..AvailabilityResult::default() });
+            let kill = FaultResult { kind: "kill".into(), without_sales_seconds: Some(14.6), availability, ..FaultResult::default() };
+            Facts::from(&RunResult { faults: vec![kill], ..RunResult::default() }).longest_pause_of_sales()
+        };
+        assert_eq!([pause(false), pause(true)], [Some(1.1), None]);
+    }
+}
