@@ -33,7 +33,7 @@ impl<'run> Facts<'run> {
         let includes_users_program = !result.sources().has_planned_requests;
         let disturbance = disturbance(&result.resources, result.members.len()).map(|share| Disturbance { share, includes_users_program });
         let has_stalls = result.has_faults() || !self.incidents().is_empty();
-        // A search names the bottleneck of the step that was too much. That of its whole load would mix all of its rates.
+        // A capacity search reports the bottleneck at the rate that failed. A bottleneck for the whole load would mix all its rates.
         let limit = result.capacity.is_none().then_some(&result.limited_by);
         Diagnosis {
             bottleneck: limit.and_then(LimitResult::shown),

@@ -35,7 +35,7 @@ pub(crate) struct Fault<'run> {
     pub(crate) kind: &'run FaultKind,
     /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.
     pub(crate) name: &'run str,
-    /// Its target as the scenario names it.
+    /// The target from the scenario, such as `leader`.
     pub(crate) target: &'run str,
     pub(crate) members: &'run [String],
     pub(crate) instances: &'run [String],
@@ -123,7 +123,7 @@ pub(crate) struct FaultsOfKind<'run> {
 /// The outages of the whole load.
 pub(crate) struct Availability<'run> {
     pub(crate) whole: &'run LoadAvailability,
-    /// Whether these are the requests of a web shop, and not those of its buyers.
+    /// Whether these outages come from a web shop's requests to etcd, rather than from the buyers' orders.
     pub(crate) is_of_web_shop: bool,
     pub(crate) was_slowed: bool,
     /// How many operations failed, if that differs from the failed requests.

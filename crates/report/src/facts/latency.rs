@@ -15,7 +15,7 @@ pub(crate) struct Operations<'run> {
     pub(crate) untimed: Option<[u64; 2]>,
     /// Housekeeping and watches, which are not part of the load's totals.
     pub(crate) others: Vec<Operation<'run>>,
-    /// How the counts differ from those of the whole load, if they do.
+    /// What the counts leave out of the whole load, if anything.
     pub(crate) scope: Option<&'static str>,
     /// Whether orders that gave up or were declined are among those that succeeded.
     pub(crate) counts_unsold_as_succeeded: bool,
@@ -30,7 +30,7 @@ pub(crate) struct Operation<'run> {
     pub(crate) per_second: Option<f64>,
 }
 
-/// The response times in the measurement window, and those of the most important operation around each fault.
+/// Response times: for the measurement window, and for the most important operation around each fault.
 pub(crate) struct ResponseTimes<'run> {
     /// Each line with its rate. Each write is delivered once by each member, so a watch has no rate.
     pub(crate) rows: Vec<(&'run LatencyLine, Option<f64>)>,

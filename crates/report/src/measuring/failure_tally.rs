@@ -1,4 +1,4 @@
-//! How many operations failed, and why. A cause is always that of the operations that are counted beside it.
+//! How many operations failed, and why. The count and the cause always come from the same operations.
 
 use std::cmp::Reverse;
 

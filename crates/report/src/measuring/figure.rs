@@ -288,7 +288,7 @@ impl Figure {
         if let Precision::Operations { without_refusals, .. } = self.precision { without_refusals } else { None }
     }
 
-    /// Its value beside that of another run. Sold-out responses must not hide a change in the orders that were served.
+    /// The value to use when runs are compared. Sold-out responses must not hide a change in the orders that were served.
     pub(crate) fn compared_value(&self) -> f64 {
         self.without_refusals().unwrap_or(self.value)
     }

@@ -125,7 +125,7 @@ impl Figures {
         Self(readings.into_iter().filter_map(stored).collect())
     }
 
-    /// A metric's figure, if it was measured and can be compared with that of another run.
+    /// A metric's figure, if it was measured and can be compared between runs.
     pub fn get(&self, metric: Metric, phase: &Period) -> Option<&Figure> {
         let name = metric.to_string();
         let stored = self.0.iter().find(|stored| stored.metric == name && stored.scope.phase == *phase)?;

@@ -346,7 +346,7 @@ impl Statistics {
         self.samples.push(sample);
     }
 
-    /// Whether an operation that was due and ended at these times ran in no second in which a fault was active or had just been healed.
+    /// Tests an operation by its due and end times. It passes if no fault was active, or had just been healed, in any of its seconds.
     fn is_undisturbed(&self) -> impl FnMut(Nanos, Nanos) -> bool {
         let origin = self.timeline.origin();
         let second_of = move |at: Nanos| origin + at.saturating_sub(origin) / SECOND * SECOND;

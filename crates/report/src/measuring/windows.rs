@@ -37,7 +37,7 @@ pub(crate) const FOLLOW_ON_TIME: Nanos = 3 * SECOND;
 pub struct FaultResult {
     /// `kill`, `partition`, …
     pub kind: FaultKind,
-    /// Its target as the scenario names it.
+    /// The target from the scenario, such as `leader`.
     pub target: String,
     /// Its kind and its target, with the members that the target turned out to be: `kill leader m2`.
     pub name: String,

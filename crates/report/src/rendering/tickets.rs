@@ -65,7 +65,7 @@ pub(crate) fn sell_out(sell_out: SellOut) -> String {
     }
 }
 
-/// One amount if its sources agree, and otherwise that of each source.
+/// One amount if the sources agree, and otherwise an amount for each source.
 pub(crate) fn revenue(revenue: &Revenue) -> Vec<String> {
     let sources = &revenue.sources;
     let mut parts = match sources.iter().map(|(_, cents)| *cents).all_equal_value() {

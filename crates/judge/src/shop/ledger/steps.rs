@@ -24,7 +24,7 @@ pub(super) fn overwritten(buyer: &Actor, since: Revision, removed: Revision, at:
 /// The buyer was told that the order was sold, or the log has it, but it is missing where `finding` says.
 pub(super) fn missing(buyer: &Actor, order: &Order, finding: &str) -> AnomalyTable {
     let (first, was) = match order.acknowledgement {
-        Acknowledgement::Sold => (told(buyer, order, order.acknowledged_revision, "gets a confirmation"), "confirmed to its buyer"),
+        Acknowledgement::Sold => (buyer_row(buyer, order, order.acknowledged_revision, "gets a confirmation"), "confirmed to its buyer"),
         _ => (written(buyer, order.log_revision), "written"),
     };
     table(&format!("An order that had been {was} is missing."), vec![first, step(&Actor::other("etcd"), 0, finding, "0", "should be 1")])
@@ -35,11 +35,11 @@ pub(super) fn rejected_but_written(buyer: &Actor, order: &Order) -> AnomalyTable
     let found = step(&Actor::other("etcd"), order.log_revision, "has the order", "1", "should be 0");
     table(
         "An order was written, although its buyer was told otherwise.",
-        vec![told(buyer, order, 0, "is told that the order was rejected"), found],
+        vec![buyer_row(buyer, order, 0, "is told that the order was rejected"), found],
     )
 }
 
-fn told(buyer: &Actor, order: &Order, revision: Revision, action: &str) -> AnomalyRow {
+fn buyer_row(buyer: &Actor, order: &Order, revision: Revision, action: &str) -> AnomalyRow {
     AnomalyRow { at_seconds: Some(seconds(order.at)), ..step(buyer, revision, action, "", "") }
 }
 

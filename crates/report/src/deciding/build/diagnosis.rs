@@ -56,7 +56,7 @@ impl Symptoms<'_> {
         Diagnosis {
             limited_by: if is_own_load && is_mostly_sale {
                 let pressure = self.pressure();
-                // An open-loop load is found too heavy by the time away from faults, so the reason must come from that time too.
+                // Whether an open-loop load was too heavy is judged away from faults, so the bottleneck must come from that time too.
                 let is_open_loop = self.run.terms().is_some_and(|terms| !terms.arrivals.is_closed());
                 match timeline.longest_calm().filter(|_| is_open_loop && pressure.demand == Demand::Exceeded) {
                     Some(calm) => {

@@ -148,7 +148,7 @@ fn names_sales(named: &[String]) -> bool {
     named.iter().any(|name| matches!(metric_of(name), Some(Metric::Latency { operation: Timed::SoldPurchase, .. })))
 }
 
-/// Whether every purchase that was timed was sold, so that the latencies of the sold ones would repeat those of all.
+/// Whether every timed purchase was sold. If so, `purchase.sold` would only repeat `purchase`.
 fn has_sold_all(run: &Run) -> bool {
     let latencies = |operation| run.latency.get(&tag(operation, Clock::Response));
     latencies(Timed::All(Purpose::Purchase)) == latencies(Timed::SoldPurchase)
