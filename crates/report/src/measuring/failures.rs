@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Deref;
 
 use itertools::Itertools as _;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -326,6 +327,11 @@ impl RequestError {
     }
 }
 
+/// The longest error that a reason quotes. An error that a request really got comes first.
+fn best_quoted<Error: Deref<Target = RequestError>>(errors: impl Iterator<Item = Error>, reason: &str) -> Option<Error> {
+    errors.filter(|error| reason.contains(error.in_words())).max_by_key(|error| (error.requests > 0, error.in_words().len()))
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct RequestErrors(BTreeMap<(String, String), RequestError>);
 
@@ -362,8 +368,7 @@ impl RequestErrors {
 
     /// Counts an operation that failed with this error, or with a reason that quotes one. Any other reason is an error of its own.
     pub(crate) fn count_operation(&mut self, reason: &str) {
-        let quoted = self.0.values_mut().filter(|error| reason.contains(error.in_words()));
-        if let Some(error) = quoted.max_by_key(|error| (error.requests > 0, error.in_words().len())) {
+        if let Some(error) = best_quoted(self.0.values_mut(), reason) {
             error.operations += 1;
         } else if !reason.is_empty()
             && let Some(error) = self.entry("", reason)
@@ -374,8 +379,7 @@ impl RequestErrors {
 
     /// The error of a request that the reason for a failure quotes, or else the reason itself.
     pub(crate) fn quoted_in<'text>(&'text self, reason: &'text str) -> &'text str {
-        let quoted = self.0.values().filter(|error| reason.contains(error.in_words()));
-        quoted.max_by_key(|error| (error.requests > 0, error.in_words().len())).map_or(reason, RequestError::in_words)
+        best_quoted(self.0.values(), reason).map_or(reason, RequestError::in_words)
     }
 
     /// Those with which most operations failed, the most frequent first.

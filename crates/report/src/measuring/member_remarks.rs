@@ -83,6 +83,12 @@ impl Remark {
         }
     }
 
+    /// A slow disk explains its member's slow responses during the same fault, and over the whole load.
+    fn explains(&self, other: &Self) -> bool {
+        let (Self::SlowDisk(disk, _), Self::SlowResponses { outlier: responses, .. }) = (self, other) else { return false };
+        disk.member == responses.member && (responses.fault.is_none() || responses.fault == disk.fault)
+    }
+
     fn result(&self) -> MemberRemark {
         let kind = match self {
             Self::SlowDisk(..) => RemarkKind::SlowDisk,
@@ -157,23 +163,12 @@ impl Evidence<'_> {
         // A slow disk makes few fsyncs, so a short fault can vanish in the percentiles of the whole load.
         let faults = (0..timeline.faults.len()).filter_map(|index| timeline.during(index)).take(FAULTS_MAX);
         let windows: Vec<Window> = timeline.load().into_iter().chain(faults).collect();
-        let [mut disks, mut responses] = [Vec::new(), Vec::new()];
-        for window in &windows {
-            let slow = slow_disks(&self.statistics.resources.as_evidence(window, timeline).members, window);
-            // A slow disk explains slow responses only at the same time.
-            let is_unexplained = |remark: &Remark| slow.iter().all(|disk| disk.members() != remark.members());
-            let unexplained = self.slow_responses(window).into_iter().filter(is_unexplained).collect_vec();
-            responses.extend(unexplained);
-            disks.extend(slow);
-        }
-        // A disk that was slow during a fault may have raised the member's latencies over the whole load.
-        let is_from_disk = |remark: &Remark| {
-            matches!(remark, Remark::SlowResponses { outlier: Outlier { fault: None, .. }, .. })
-                && disks.iter().any(|disk| disk.members() == remark.members())
-        };
-        responses.retain(|remark| !is_from_disk(remark));
-        let mut remarks =
-            disks.into_iter().unique_by(Remark::members).chain(responses.into_iter().unique_by(Remark::members)).collect_vec();
+        let disks_in = |window| slow_disks(&self.statistics.resources.as_evidence(window, timeline).members, window);
+        let disks = windows.iter().flat_map(disks_in).collect_vec();
+        let responses = windows.iter().flat_map(|window| self.slow_responses(window));
+        let responses =
+            responses.filter(|responses| !disks.iter().any(|disk| disk.explains(responses))).unique_by(Remark::members).collect_vec();
+        let mut remarks = disks.into_iter().unique_by(Remark::members).chain(responses).collect_vec();
         remarks.extend(RECOMMENDED_MS.into_iter().filter_map(|(write, limit)| above_advice(members, write, limit)));
         remarks.extend(disk_stall(members));
         remarks.extend(database_growth(members));
