@@ -17,6 +17,7 @@ use crate::impact::Impact;
 pub use crate::invalid::Invalid;
 pub use crate::member::{MemberChange, MemberEvent};
 use crate::metrics::{HostSample, MetricsSample};
+use crate::outage_probe::OutageProbe;
 use crate::probe::ProbeAttempt;
 use crate::program::ProgramEvent;
 use crate::protocol::ProtocolEvent;
@@ -95,6 +96,7 @@ pub enum Event {
     Paused(Paused),
     Connecting(Connecting),
     Interrupted(Interrupted),
+    OutageProbe(OutageProbe),
 }
 
 recorded!(enum Event {
@@ -105,7 +107,7 @@ recorded!(enum Event {
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
     27 => DriverSample(value), 28 => DriverLost(value),
     30 => Program(value), 31 => Protocol(value), 32 => Probe(value), 33 => Impact(value), 34 => Admissions(value), 35 => WebShop(value),
-    36 => Paused(value), 37 => Connecting(value), 38 => Interrupted(value),
+    36 => Paused(value), 37 => Connecting(value), 38 => Interrupted(value), 39 => OutageProbe(value),
 });
 
 impl Event {
@@ -131,6 +133,7 @@ impl Event {
             | Self::CancelPlaced(CancelPlaced { sent, .. }) => *sent,
             Self::Return(Return { done, .. })
             | Self::OrderClosed(OrderClosed { done, .. })
+            | Self::OutageProbe(OutageProbe { done, .. })
             | Self::QueryClosed(QueryClosed { done, .. }) => *done,
             Self::WatchOpened(WatchOpened { at, .. })
             | Self::WatchBatch(WatchBatch { at, .. })

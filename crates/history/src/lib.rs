@@ -49,6 +49,7 @@ pub mod merging;
 pub mod metrics;
 pub mod names;
 mod payload;
+pub mod outage_probe;
 pub mod probe;
 pub mod program;
 pub mod protocol;

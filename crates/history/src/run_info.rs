@@ -76,6 +76,29 @@ pub struct RunInfo {
     /// What was taken out of the scenario before the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<Skipped>,
+    /// Set if the load was a crowd of fans.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crowd: Option<CrowdInfo>,
+    /// Whether ticketcd was to hold purchases back for its faults. Earlier versions did not record it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_staged: bool,
+    /// Whether the probe was to measure the outages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_outage_probe: bool,
+}
+
+/// A crowd of fans.
+///
+/// A fan's number is the `buyer` of its orders, and each of its orders is `due` at its arrival. It has more than one order only if it was
+/// told "sold out" and then tried other tickets. The shop finishes an order even if its fan has left, so an order can end after the fan's
+/// patience, with any outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct CrowdInfo {
+    pub fans: u32,
+    /// The time within which all fans were to arrive.
+    pub over_nanos: Nanos,
+    /// How long after its arrival a fan leaves.
+    pub patience_nanos: Nanos,
 }
 
 /// A part of a scenario that was left out, because a flag or the key `optional` allowed that.

@@ -48,6 +48,7 @@ pub(super) fn describe(
         prefix: keys.prefix().to_owned(),
         strategy: scenario.load.subject().into(),
         workload: WorkloadKind::named(scenario.load.workload.name()),
+        has_outage_probe: false,
         layout: scenario.load.strategy.layout(),
         reservation_nanos: script.and_then(|script| script.reserves_for).map(|span| ticketcd_history::nanos(span.0)),
         script_copies,
@@ -76,10 +77,12 @@ pub(super) fn describe(
             },
         },
         host: host::describe(),
+        crowd: None,
         expect: scenario.expect.clone(),
         drivers: DriverInfo::sharing(scenario.load.buyers, scenario.load.drivers.unwrap_or(0)),
         pods: in_pod.map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
         program: None,
+        is_staged: false,
         skipped: draft.scenario().skipped.0.clone(),
     }
 }
