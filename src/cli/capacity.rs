@@ -31,6 +31,8 @@ const DURATION: &str = "80s";
 #[derive(clap::Args)]
 #[command(mut_arg("objective", |objective| objective.help(OBJECTIVE_HELP)))]
 #[command(mut_arg("fault", not_applicable("the search has no faults. To test a rate under faults, use `ticketcd run --rate`")))]
+#[command(mut_arg("fans", not_applicable("it searches for a rate. To test a crowd, use `ticketcd run sale --fans`")))]
+#[command(mut_arg("over", not_applicable("it searches for a rate. To test a crowd, use `ticketcd run sale --fans`")))]
 #[command(mut_arg("total", not_applicable("the load lasts until the search is complete")))]
 #[command(mut_arg("rate", not_applicable("it searches for the rate itself. To test a fixed rate, use `ticketcd run --rate`")))]
 pub(super) struct Args {

@@ -88,10 +88,10 @@ static STEPS: [Step; 3] = [
     Step {
         directory: "3-faults",
         scenario: "sale",
-        flags: &["--tickets", "3000", "--buyers", "1000", "--fault", "kill leader at 25%", "--fault", "partition leader at 50% for 3s"],
-        title: "3. A sale under faults: {buyers} buyers compete for seats, while one leader is killed and its successor is cut off.",
+        flags: &["--fans", "5000", "--over", "10s", "--tickets", "5000", "--fault", "kill leader at 50%"],
+        title: "3. A sale with a fault: {buyers} fans come for seats within ten seconds, and the leader is killed in mid-sale.",
         check: None,
-        explanation: "Sales stop until a new leader is elected, and then resume. No order is lost or duplicated, and nothing is oversold.",
+        explanation: "Fans who arrive during the election have to wait, but no order is lost or duplicated, and nothing is oversold.",
     },
 ];
 
@@ -122,7 +122,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<Page>) -> Result<Option<bool>, Failure> {
     let scenario = step.scenario(args)?;
     let screen = Screen::of_stdout();
-    let buyers = count(scenario.load.buyers.into());
+    let buyers = count(scenario.load.clients().into());
     print(&format!("{}\n", screen.wrapped("", &step.title.replace("{buyers}", &buyers))))?;
     let options = RunOptions { page, ..RunOptions::new(scenario, args.seed, Some(directory.to_owned())) };
     let finished = run::run(options).await?;

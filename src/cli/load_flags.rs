@@ -14,7 +14,14 @@ use crate::scenario::{FaultFlags, Override, Scenario, ScenarioError};
 
 #[derive(Default, clap::Args)]
 pub(super) struct LoadFlags {
-    /// Number of concurrent clients. Short for --set load.buyers=N [alias: --buyers]
+    /// Sell to this many fans, who arrive on schedule and order once each [default in `sale`: enough to buy every ticket]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    fans: Option<String>,
+    /// The time within which the fans arrive, such as 10s. With 0s, they all come at once [default: up to 500 fans per second, and slowly
+    /// enough to leave room for each fault]
+    #[arg(long, value_name = "TIME")]
+    over: Option<String>,
+    /// Number of concurrent clients, which send one operation after another. They replace a scenario's fans. Short for --set load.buyers=N [alias: --buyers]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     clients: Option<String>,
     // A flag of its own instead of an alias, so that errors can quote the name that was typed.
@@ -83,6 +90,8 @@ impl LoadFlags {
         let catalogue =
             self.catalogue.as_deref().map(|path| Override::new("dataset.catalogue", path).typed_as(format!("--catalogue {path}")));
         let plain = [
+            ("--fans", "load.fans.count", &self.fans),
+            ("--over", "load.fans.over", &self.over),
             ("--clients", "load.buyers", &self.clients),
             ("--buyers", "load.buyers", &self.buyers),
             ("--duration", "load.duration", &self.duration),
@@ -136,7 +145,14 @@ impl LoadFlags {
 
     /// The first of these flags that makes sense only for ticketcd's own clients.
     pub(super) fn flag_for_clients(&self) -> Option<&'static str> {
-        let flags = [("--clients", &self.clients), ("--buyers", &self.buyers), ("--rate", &self.rate), ("--total", &self.total)];
+        let flags = [
+            ("--fans", &self.fans),
+            ("--over", &self.over),
+            ("--clients", &self.clients),
+            ("--buyers", &self.buyers),
+            ("--rate", &self.rate),
+            ("--total", &self.total),
+        ];
         flags.into_iter().find(|(_, value)| value.is_some()).map(|(flag, _)| flag)
     }
 

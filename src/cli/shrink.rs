@@ -131,7 +131,8 @@ fn size(scenario: &Scenario) -> String {
         0 => "no fault".to_owned(),
         faults => counted(faults, "fault"),
     };
-    let (members, buyers) = (counted(scenario.cluster.members.into(), "member"), counted(scenario.load.buyers.into(), "buyer"));
+    let members = counted(scenario.cluster.members.into(), "member");
+    let buyers = counted(scenario.load.clients().into(), if scenario.load.fans.is_some() { "fan" } else { "buyer" });
     format!("{members}, {buyers}, {} of load and {faults}", scenario.load.duration)
 }
 

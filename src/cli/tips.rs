@@ -41,7 +41,7 @@ const FLAG_SYNONYMS: [(&[&str], &[&str]); 21] = [
 
 /// Commands that people expect, with how to do the same.
 const COMMAND_SYNONYMS: [(&[&str], &str); 8] = [
-    (&["sell", "sale"], "for a sale with your own numbers, run `ticketcd run sale --tickets 5000 --buyers 300 --fault 'kill leader'`"),
+    (&["sell", "sale"], "for a sale with your own numbers, run `ticketcd run sale --fans 5000 --tickets 3000 --fault 'kill leader'`"),
     (&["validate", "lint", "plan", "dry-run"], "to validate a scenario, run `ticketcd run SCENARIO --dry-run`"),
     (&["bench", "benchmark", "load", "perf"], "to benchmark a cluster, run `ticketcd run kv`; `ticketcd capacity` finds its highest rate"),
     (&["test", "start"], "`ticketcd run quickstart` runs one scenario, and `ticketcd verify` runs the whole test suite"),

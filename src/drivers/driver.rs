@@ -229,7 +229,7 @@ async fn assign(
         scenario::parse("the coordinator's scenario", &assignment.scenario)?.with_listed_events(assignment.listed_events.clone()).scaled();
     let settings = &scenario.load;
     let collectors = CollectorProgress::new(assignment.members.len());
-    let drivers = DriverInfo::sharing(settings.buyers, settings.drivers.unwrap_or(1));
+    let drivers = DriverInfo::sharing(settings.clients(), settings.drivers.unwrap_or(1));
     let position = usize::from(driver.position);
     let workers = drivers.get(position).ok_or("the scenario has fewer drivers")?.buyers.clone();
     let share = Share { workers, processes: drivers.len(), position };

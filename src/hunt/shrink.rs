@@ -284,7 +284,10 @@ fn shorter(scenario: &Scenario) -> [Vec<Scenario>; 5] {
         with(&|shorter| shorter.cluster.members = shorter.cluster.members.min(3)),
         with(&|shorter| shorter.load.housekeeping.defragment_every = Span::default()),
         with(&|shorter| shorter.load.housekeeping.compact_every = Span::default()),
-        with(&|shorter| shorter.load.buyers = shorter.load.buyers.div_ceil(4)),
+        with(&|shorter| match &mut shorter.load.fans {
+            Some(fans) => fans.count = Some(fans.count().div_ceil(4)),
+            None => shorter.load.buyers = shorter.load.buyers.div_ceil(4),
+        }),
         with(&|Scenario { load, .. }| (load.mix, load.queries, load.cancellations, load.watchers) = Default::default()),
         with(&|shorter| shorter.load.strategy = Load::default().strategy),
         with(&|shorter| shorter.dataset = Dataset { users: shorter.dataset.users, ..Dataset::default() }),

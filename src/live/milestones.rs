@@ -8,9 +8,12 @@ use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, NotInjected};
 use ticketcd_history::names::FaultKind;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
+use ticketcd_history::run_info::CrowdInfo;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain;
 use ticketcd_report::fault_name;
+
+use crate::scenario::describe_crowd;
 use ticketcd_report::numbers::{counted, list};
 
 /// How long the line of a fault waits for the leader's successor. An election normally takes one or two seconds.
@@ -27,9 +30,11 @@ pub(super) struct Milestone {
 #[derive(Clone, Default)]
 pub struct Sale {
     pub buyers: u64,
+    /// Present if fans take the place of the buyers.
+    pub crowd: Option<CrowdInfo>,
     /// `None` unless the scenario gives an exact total.
     pub tickets: Option<u64>,
-    /// Present if the load ends at the sell-out.
+    /// Present if the sell-out is worth a line.
     pub gate: Option<Arc<SaleGate>>,
 }
 
@@ -50,6 +55,7 @@ pub(super) struct Milestones {
     pub(super) sale: Option<Sale>,
     has_warmed_up: bool,
     has_load_begun: bool,
+    has_announced_sell_out: bool,
     planned: FxHashMap<u32, Planned>,
     succession: Option<Succession>,
 }
@@ -64,6 +70,11 @@ impl Milestones {
                 Some(Milestone { at: *at, text: "started the program".to_owned() })
             }
             Event::Ended(ended) => Some(Milestone { at: ended.at, text: "checking the history".to_owned() }),
+            // Fans keep coming after the sell-out, so it is not the end of their load.
+            Event::WatchBatch(batch) if self.has_fans() && !self.has_announced_sell_out && self.is_sold_out() => {
+                self.has_announced_sell_out = true;
+                Some(Milestone { at: batch.at, text: "sold out".to_owned() })
+            }
             _ => detail,
         };
         self.in_order(line)
@@ -98,18 +109,23 @@ impl Milestones {
             Phase::Measurement => match &self.sale {
                 Some(sale) if !self.has_warmed_up => {
                     let tickets = sale.tickets.map(|tickets| format!(" of {}", counted(tickets, "ticket"))).unwrap_or_default();
-                    format!("measuring a sale{tickets} to {}", counted(sale.buyers, "buyer"))
+                    let customers = sale.crowd.map_or_else(|| counted(sale.buyers, "buyer"), describe_crowd);
+                    format!("measuring a sale{tickets} to {customers}")
                 }
                 _ => "measuring".to_owned(),
             },
             Phase::Recovery => "all faults healed".to_owned(),
-            Phase::LoadOver if self.is_sold_out() => "sold out".to_owned(),
+            Phase::LoadOver if self.is_sold_out() && !self.has_announced_sell_out => "sold out".to_owned(),
             Phase::LoadOver => "the load is over".to_owned(),
             // Otherwise its line says why the load did not begin.
             Phase::Drain if self.has_load_begun => return None,
             Phase::Seed | Phase::Drain | Phase::Audit => detail?.text,
         };
         Some(text)
+    }
+
+    fn has_fans(&self) -> bool {
+        self.sale.as_ref().is_some_and(|sale| sale.crowd.is_some())
     }
 
     fn is_sold_out(&self) -> bool {

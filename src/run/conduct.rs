@@ -85,8 +85,8 @@ fn own_sale(plan: RecordingPart<'_>, resources: &Resources) -> Option<Sale> {
     if plan.info.workload != WorkloadKind::Shop || !plan.has_own_buyers {
         return None;
     }
-    let gate = if load.ends_sold_out { resources.gate.clone() } else { None };
-    Some(Sale { buyers: load.buyers.into(), tickets: dataset.tickets.map(u64::from), gate })
+    let gate = if load.ends_sold_out || load.fans.is_some() { resources.gate.clone() } else { None };
+    Some(Sale { buyers: load.buyers.into(), crowd: plan.info.crowd, tickets: dataset.tickets.map(u64::from), gate })
 }
 
 fn watch_ctrl_c(resources: &Resources) -> Result<tokio::task::AbortHandle, RunError> {

@@ -89,7 +89,7 @@ async fn end_load(
     let ended = async {
         let deadline = context.sink.instant(began) + settings.duration.0;
         let planned_end = async {
-            match generator.as_deref().zip(settings.total) {
+            match generator.as_deref().zip(settings.operations()) {
                 Some((generator, total)) => await_total(generator, total.into(), deadline).await,
                 None => {
                     time_up.run_until_cancelled(sleep_until(deadline.into())).await;
@@ -155,7 +155,10 @@ async fn await_total(generator: &dyn LoadGenerator, total: u64, deadline: Instan
             return tracing::warn!("a driver was lost, so the load ends after {} of {} operations", count(done()), count(total));
         }
         if Instant::now() >= deadline {
-            return tracing::warn!("the load's time was up after {} of {} operations; raise --duration", count(done()), count(total));
+            if (generator.counts() - before).offered < total {
+                tracing::warn!("the load's time was up after {} of {} operations; raise --duration", count(done()), count(total));
+            }
+            return;
         }
         sleep(TOTAL_INTERVAL).await;
     }

@@ -39,7 +39,7 @@ impl Preflight {
             leftovers.iter().for_each(|leftover| tracing::warn!("{leftover}"));
             return Err(error.into());
         }
-        let rate = load.offered_rate().min(prepared.write_rate(keys, load.buyers).await?);
+        let rate = load.offered_rate().min(prepared.write_rate(keys, load.concurrency()).await?);
         let faults: Vec<String> = draft.faults().names().iter().map(|name| name.replace('_', " ")).collect();
         // A long run has thousands of them.
         let faults = if draft.faults().late > 0 { faults.into_iter().unique().collect() } else { faults };

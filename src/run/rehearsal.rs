@@ -50,6 +50,7 @@ pub fn rehearse(scenario: &mut Scenario, path: &UpgradePath, with_faults: bool) 
     scenario.load.duration = Span(Span::seconds(step_seconds * (steps.len() as u64 + 1)).0.min(SPAN_MAX));
     scenario.load.ends_with_faults = true;
     scenario.load.ends_sold_out = false;
+    scenario.load.fans = None;
     scenario.random_faults = with_faults.then(|| scenario.random_faults.take().unwrap_or_else(|| faults_meanwhile(members)));
     let (before, between) = if with_faults { (BEFORE_WITH_FAULTS, BETWEEN_WITH_FAULTS) } else { (BEFORE, BETWEEN) };
     let mut steps = steps.into_iter();

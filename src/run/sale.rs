@@ -40,7 +40,13 @@ pub(super) fn gate(scenario: &Scenario, plan: &Plan, time_factor: f64) -> Option
         GatedFault { fault, share, follows: planned.follows.is_some(), hold_max: HOLD_MAX.0.mul_f64(time_factor) + for_previous }
     };
     let gate = SaleGate::new(plan.sale_points().map(gated), load.timeout.0, load.ends_sold_out);
-    Some(Arc::new(if load.exact_shares { gate.with_exact_shares() } else { gate }))
+    Some(Arc::new(if load.fans.is_some() {
+        gate.without_holds()
+    } else if load.exact_shares {
+        gate.with_exact_shares()
+    } else {
+        gate
+    }))
 }
 
 /// Reports each change of the purchase records to the sale gate.

@@ -134,7 +134,7 @@ impl<'run> WorkloadLoad<'run> {
 #[async_trait]
 impl LoadSource for WorkloadLoad<'_> {
     fn may_end_early(&self) -> bool {
-        self.settings.ends_sold_out
+        self.settings.ends_sold_out || self.settings.operations().is_some()
     }
 
     fn instances(&self) -> Option<Arc<dyn Instances>> {
@@ -240,7 +240,7 @@ async fn open_background(
 async fn seed(plan: WorkloadPart<'_>, context: &RunContext<'_>, settings: &LoadSettings) -> Started {
     let script_log = RunDir::new(plan.directory).script_log();
     let workload_context = WorkloadContext {
-        plan: WorkloadPlan { clients: settings.buyers, ..plan.workload },
+        plan: WorkloadPlan { clients: settings.clients(), ..plan.workload },
         run_tag: plan.run_tag,
         date: &purchase_date(),
         store: plan.etcd,

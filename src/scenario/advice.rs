@@ -72,7 +72,7 @@ impl Scenario {
         }
         let users = self.dataset.users;
         // With scarce events, such conflicts are the point. In a class, each student is a user.
-        if load.buyers > users && self.dataset.scarce_events.is_none() && !self.has_rounds() {
+        if load.buyers > users && load.fans.is_none() && self.dataset.scarce_events.is_none() && !self.has_rounds() {
             advice.push(format!(
                 "{} buyers share {users} users, so buyers with the same user will conflict. To avoid that, set dataset.users to at least {}.",
                 load.buyers, load.buyers

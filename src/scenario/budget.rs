@@ -99,7 +99,7 @@ impl Scenario {
         if !self.load.is_open_ended() {
             return self.load.duration.0;
         }
-        let for_total = self.fixed_rate().filter(|_| self.load.total.is_some()).map(|rate| self.load.duration_at(rate));
+        let for_total = self.fixed_rate().filter(|_| self.load.operations().is_some()).map(|rate| self.load.duration_at(rate));
         self.faults_end().max(for_total.unwrap_or_default()).max(LOAD_MIN).min(self.load.duration.0)
     }
 
@@ -115,7 +115,7 @@ impl Scenario {
         let (initial, factor) = (self.volume(0.0, Duration::ZERO), self.time_factor());
         let seeding = initial.keys / KEYS_PER_SECOND + initial.written_bytes / BYTES_PER_SECOND;
         // A cluster may complete far less than it is offered.
-        let rate = self.fixed_rate().filter(|_| !self.load.arrivals.is_closed()).map_or(0.0, |rate| rate.min(ASSUMED_RATE));
+        let rate = self.fixed_rate().filter(|_| !self.load.arrival_model().is_closed()).map_or(0.0, |rate| rate.min(ASSUMED_RATE));
         let finishing = self.volume(rate, self.load.warm_up.0 + load).finishing_time();
         let beyond_end = (Duration::from_secs_f64(seeding) + finishing).saturating_sub(DATA_IN_END);
         let shop = &self.dataset;

@@ -58,7 +58,13 @@ pub(super) fn expand(source: &Source, name_or_path: &str, overrides: &[Override]
     let may_follow_sale = rest.load.warm_up.0.is_zero() || !implied::is_chosen_by_user(source, &others, "load.warm_up");
     let may_follow_sale = may_follow_sale && sells && !flags.is_for_program && !rest.load.arrivals.has_share();
     let needs_timeline = parsed.iter().any(|fault| fault.as_ref().is_none_or(|fault| fault.start.is_none()));
-    let timeline = if rest.load.ends_sold_out {
+    let timeline = if rest.load.fans.is_some() {
+        let sells_out = rest.clone().with_catalogue_read(name_or_path, &others)?.sells_out_early();
+        // Faults that go by the clock must come while fans still arrive.
+        rest.prepare_fans(source, name_or_path, &others);
+        rest.load.duration = rest.load.fans.as_ref().and_then(|fans| fans.over).unwrap_or(rest.load.duration);
+        if sells_out { Timeline::Sale } else { Timeline::Clock }
+    } else if rest.load.ends_sold_out {
         Timeline::Sale
     } else if rest.load.ends_with_faults {
         Timeline::Sequence

@@ -13,6 +13,7 @@ use ticketcd_model::Keyspace;
 use ticketcd_report::numbers::{count, counted};
 use ticketcd_testbed::fault::{Aim, Plan, PlannedFault};
 
+use super::crowd_size::fraction;
 use super::run_time::CALIBRATION_SECONDS;
 use super::types::ScheduledFault;
 use super::{ASSUMED_RATE, HOLD_MAX, RunKind, Scenario, time};
@@ -37,6 +38,9 @@ impl Scenario {
         }
         // Random faults are left out of the plan, so the seed does not matter.
         let plan = Plan::generate(&self.faults, None, self.load.duration, 0);
+        if self.load.fans.is_some() {
+            return self.fault_without_fans(&plan).or_else(|| self.faults_after_sale(&plan)).into_iter().collect();
+        }
         let warnings =
             [self.sold_out_by_calibration(), self.faults_after_sale(&plan), self.share_out_of_reach(&plan), self.blocked_share(&plan)];
         warnings.into_iter().flatten().collect()
@@ -53,6 +57,8 @@ impl Scenario {
         let of_crowd = f64::from(load.buyers) * self.largest_order();
         if *kind != RunKind::Workload && self.shop.is_none() {
             Some("Your program's purchases cannot be held back, so a fault comes after its share, and can miss a short sale.".to_owned())
+        } else if load.fans.is_some() {
+            None
         } else if load.drivers.is_some() {
             Some("The purchases of drivers cannot be held back, so a fault comes after its share, and can miss a short sale.".to_owned())
         } else if !load.exact_shares && is_noticeable(of_crowd) {
@@ -85,13 +91,17 @@ impl Scenario {
 
     /// Whether the last ticket is likely to go before the load's time is up.
     pub(super) fn sells_out_early(&self) -> bool {
-        self.seconds_to_sell_out(self.load.offered_rate()) < self.load.duration.0.as_secs_f64()
+        match &self.load.fans {
+            Some(fans) => fans.count.is_none_or(|count| f64::from(count) >= self.operations_to_sell_out()),
+            None => self.seconds_to_sell_out(self.load.offered_rate()) < self.load.duration.0.as_secs_f64(),
+        }
     }
 
     /// Whether the buyers' first orders are for more tickets than there are.
     pub(super) fn has_more_demand_than_stock(&self) -> bool {
-        let mean_order = f64::midpoint(1.0, self.load.types_max.into()) * f64::midpoint(1.0, self.load.quantity_max.into());
-        f64::from(self.load.buyers) * mean_order > self.tickets_on_sale()
+        let load = &self.load;
+        let mean_order = f64::midpoint(1.0, load.types_max.into()) * f64::midpoint(load.quantity_min.into(), load.quantity_max.into());
+        f64::from(load.buyers) * mean_order > self.tickets_on_sale()
     }
 
     fn largest_order(&self) -> f64 {
@@ -105,21 +115,25 @@ impl Scenario {
         dataset.listing().map_or(dataset.tickets.map_or(generated, f64::from), |listing| listing.ticket_count() as f64)
     }
 
-    fn operations_to_sell_out(&self) -> f64 {
+    pub(super) fn operations_to_sell_out(&self) -> f64 {
         self.load.workload_settings().operations_to_sell_out(&self.workload_plan(0, &Keyspace::default()))
     }
 
-    fn events_on_sale(&self) -> u32 {
+    pub(super) fn events_on_sale(&self) -> u32 {
         self.dataset.listing().map_or(self.dataset.events, |listing| listing.events.len() as u32).min(EVENTS_MAX)
+    }
+
+    /// Whether the purchases of an event get in each other's way.
+    pub(super) fn is_contested(&self) -> bool {
+        let strategy = &self.load.strategy;
+        strategy.layout() != StockLayout::Seated
+            && !matches!(StrategyName::from(strategy.name()), StrategyName::Batched | StrategyName::Naive)
     }
 
     /// The orders per second that a small machine sells to these buyers with this strategy.
     fn sales_rate(&self) -> f64 {
-        let strategy = &self.load.strategy;
-        let is_contested = strategy.layout() != StockLayout::Seated
-            && !matches!(StrategyName::from(strategy.name()), StrategyName::Batched | StrategyName::Naive);
-        let of_events = if is_contested { f64::from(self.events_on_sale()) * CONTESTED_SALES_PER_SECOND } else { f64::INFINITY };
-        SALES_PER_SECOND.min(of_events).min(f64::from(self.load.buyers) * SALES_PER_BUYER_AND_SECOND)
+        let of_events = if self.is_contested() { f64::from(self.events_on_sale()) * CONTESTED_SALES_PER_SECOND } else { f64::INFINITY };
+        SALES_PER_SECOND.min(of_events).min(f64::from(self.load.clients()) * SALES_PER_BUYER_AND_SECOND)
     }
 
     /// How long a small machine needs for the whole stock without faults, if the buyers offer this many operations per second.
@@ -146,7 +160,7 @@ impl Scenario {
     }
 
     /// Whether the sale is likely to stop for as long as this fault lasts.
-    fn takes_quorum(&self, fault: &PlannedFault) -> bool {
+    pub(super) fn takes_quorum(&self, fault: &PlannedFault) -> bool {
         match fault.inject.aim() {
             Aim::Down(target)
             | Aim::Alone(target)
@@ -228,13 +242,33 @@ impl Scenario {
         None
     }
 
+    /// Warns of the first fault that would come after the last fan, or whose share the crowd is too small to buy.
+    fn fault_without_fans(&self, plan: &Plan) -> Option<String> {
+        let fans = self.load.fans.as_ref()?;
+        let fans_needed = |share: Share| fraction(share) * self.operations_to_sell_out();
+        if let Some((index, share)) = plan.sale_points().find(|(_, share)| fans_needed(*share) > fans.count().into()) {
+            return Some(format!(
+                "{} will probably buy less than {share} of the tickets, so fault {} would not come. Use more fans (--fans) or fewer \
+                 tickets (--tickets), or give the fault a time.",
+                counted(fans.count().into(), "fan"),
+                index + 1
+            ));
+        }
+        let last_served = fans.over().as_secs_f64().max(f64::from(fans.count()) / self.sales_rate());
+        let (number, fault) = (1..).zip(&plan.faults).find(|(_, fault)| fault.due.as_secs_f64() > last_served && fault.when.is_none())?;
+        Some(format!(
+            "The last fan will probably have left before fault {number} at {}. Spread the fans over a longer time (--over), or give the \
+             fault a share of the sale, as in --fault 'kill leader at 50%'.",
+            time(fault.due)
+        ))
+    }
+
     /// Warns of the first fault whose share the sale may not reach before the load's time is up.
     fn share_out_of_reach(&self, plan: &Plan) -> Option<String> {
-        const PARTS: u64 = 1_000_000;
         const REMEDY: &str = "Sell fewer tickets (--tickets), use a longer --duration, or give the fault a time.";
         let duration = self.load.duration.0;
         let offered_rate = self.load.offered_rate().min(ASSUMED_RATE);
-        let rate_needed = |share: Share| share.of(PARTS) as f64 / PARTS as f64 * self.operations_to_sell_out() / duration.as_secs_f64();
+        let rate_needed = |share: Share| fraction(share) * self.operations_to_sell_out() / duration.as_secs_f64();
         let in_order = plan.sale_points().sorted_by_key(|(_, share)| *share);
         let (index, share) = in_order.into_iter().find(|(_, share)| rate_needed(*share) > offered_rate.min(self.sales_rate()))?;
         let number = index + 1;

@@ -7,8 +7,16 @@ use toml::{Table, Value};
 use super::{Override, Scenario, Source};
 
 /// The keys that flags may change in passing, because the flags would otherwise not do what they say.
-const SIDE_EFFECTS: [&str; 7] =
-    ["cluster.backend", "dataset.scarce_events", "dataset.tickets", "expect", "load.duration", "load.ends_with_faults", "time_scale"];
+const SIDE_EFFECTS: [&str; 8] = [
+    "cluster.backend",
+    "dataset.scarce_events",
+    "dataset.tickets",
+    "expect",
+    "load.duration",
+    "load.ends_with_faults",
+    "load.fans",
+    "time_scale",
+];
 
 /// How an override relates to the flag that it comes from.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,7 +55,9 @@ pub(super) fn announce_side_effects(source: &Source, original: &Scenario, change
     let before = original.to_table();
     let after = changed.to_table();
     for key in SIDE_EFFECTS {
-        let is_changed = value_at(&before, key) != value_at(&after, key) && !overrides.iter().any(|flag| flag.states(key));
+        // A crowd's defaults are filled in, which is no change to what the file says.
+        let is_filled_in = key == "load.fans" && changed.load.fans.is_some();
+        let is_changed = value_at(&before, key) != value_at(&after, key) && !is_filled_in && !overrides.iter().any(|flag| flag.states(key));
         if is_changed && let Some(written) = source.written(key) {
             announce_once(&format!("note: with these flags, the scenario's {key} = {written} does not apply"));
         }

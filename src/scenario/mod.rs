@@ -15,9 +15,11 @@ mod advice;
 mod available;
 mod budget;
 mod catalogue;
+mod crowd_size;
 mod deserializer;
 mod error;
 mod etcd_config;
+mod fans;
 mod fault_flags;
 mod fault_phrase;
 mod forecast;
@@ -59,6 +61,7 @@ pub use budget::BudgetError;
 pub use catalogue::{describe_catalogue, read_catalogue};
 pub use error::{ScenarioError, describe_problem};
 pub(crate) use etcd_config::EtcdConfig;
+pub(crate) use fans::describe_crowd;
 pub(crate) use fault_flags::FaultFlags;
 pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, library, suite_files};
 pub use overrides::Override;
@@ -133,11 +136,13 @@ fn load_for(
     adjust: impl FnOnce(&mut Scenario),
 ) -> Result<Scenario, ScenarioError> {
     let source = Source::find(name_or_path)?;
-    let overrides = &implied::applying(&source, &fault_flags::expand(&source, name_or_path, overrides)?);
+    let overrides = fans::unless_buyers_are_wanted(&source, overrides, purpose == Use::Exec);
+    let overrides = &implied::applying(&source, &fault_flags::expand(&source, name_or_path, &overrides)?);
     let adjust = |scenario: &mut Scenario| {
         scenario.fit_to_cluster(library().iter().any(|built_in| built_in.name == name_or_path), overrides);
         adjust(scenario);
         scenario.drop_unfitting_extras(overrides);
+        scenario.prepare_fans(&source, name_or_path, overrides);
     };
     let mut scenario = overrides::load(&source, overrides, adjust)?.with_catalogue_read(name_or_path, overrides)?;
     sale::refuse_rival_flags(overrides)?;
@@ -206,7 +211,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
     let load = &scenario.load;
     Ok(Terms {
         amounts: Amounts {
-            total: load.total,
+            total: load.operations(),
             duration: if load.is_open_ended() { None } else { Some(load.duration.0) },
             ends_sold_out: load.ends_sold_out,
             warm_up: load.warm_up.0,
@@ -230,8 +235,8 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         objectives: scenario.objectives,
         known: scenario.known,
         reaches: scenario.reaches,
-        arrivals: scenario.load.arrivals,
-        buyers: scenario.load.buyers,
+        arrivals: scenario.load.arrival_model(),
+        buyers: scenario.load.clients(),
         in_flight_min: scenario.load.in_flight_min,
         members: scenario.load.members,
         keys_per_txn: if let Workload::Kv(kv) = &scenario.load.workload { kv.keys_per_txn() } else { None },
@@ -248,7 +253,7 @@ impl Scenario {
     pub(crate) fn has_constant_load(&self) -> bool {
         let is_constant =
             matches!(self.load.arrivals, types::Arrivals::Closed(_) | types::Arrivals::Constant(_) | types::Arrivals::Poisson(_));
-        is_constant && self.faults.is_empty() && self.random_faults.is_none() && !self.load.ends_sold_out
+        is_constant && self.faults.is_empty() && self.random_faults.is_none() && !self.load.ends_sold_out && self.load.fans.is_none()
     }
 
     /// Whether a comparison may lengthen the load until its rate has settled. An existing cluster gets no more load than its owner asked for.

@@ -415,7 +415,9 @@ pub(super) fn unchecked(source: &Source, overrides: &[Override]) -> Result<Scena
 
 /// Turns a problem into an error that points at its cause, which is either a flag or a line of the file.
 fn explain(mut problem: Problem, scenario: &Scenario, source: &Source, overrides: &[Override]) -> ScenarioError {
-    if let Some(too_short) = scenario.too_short() {
+    if let Some(too_short) = scenario.too_short().filter(|_| scenario.load.fans.is_some()) {
+        problem.help = Some(format!("choose an earlier time, or spread the fans over {} or longer with --over", too_short.enough));
+    } else if let Some(too_short) = scenario.too_short() {
         let enough = too_short.enough;
         let has_fault_flags = overrides.iter().any(|flag| flag.phrase().is_some());
         if let Some(flag) = cause(overrides, "load.duration").filter(|_| !has_fault_flags) {

@@ -11,6 +11,7 @@ use ticketcd_base::settings::types::{Arrivals, Objective};
 use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::nanos;
+use ticketcd_load::fans::{Fans, Shape};
 use ticketcd_load::table::Workload;
 use ticketcd_report::comparison::etcd_flag;
 use ticketcd_report::numbers::{count, counted, duration, money, seconds};
@@ -18,7 +19,7 @@ use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::protocol::trigger::Trigger;
 use ticketcd_testbed::testbed::Backend;
 
-use super::{RunKind, Scenario};
+use super::{RunKind, Scenario, describe_crowd};
 
 /// A long run can have thousands of random faults.
 const FAULTS_SHOWN_MAX: usize = 20;
@@ -119,6 +120,8 @@ impl Scenario {
         let (client, work) = if let Some(shop) = &self.shop {
             let instances = counted(self.program.instances.unwrap_or(1).into(), "instance");
             ("buyer", format!("{} to {instances} of your shop", shop.buy.request.route))
+        } else if load.fans.is_some() {
+            ("fan", format!("strategy {}", load.subject()))
         } else if load.workload == Workload::Shop {
             let mix = load.weights().into_iter().filter(|(_, weight)| *weight > 0).map(|(name, weight)| format!("{name} {weight}"));
             ("buyer", format!("strategy {}; mix by weight: {}", load.subject(), { mix }.join(", ")))
@@ -126,8 +129,11 @@ impl Scenario {
             ("client", format!("workload {}", describe_choice(&load.workload)))
         };
         let warm_up = if load.warm_up.0.is_zero() { String::new() } else { format!(", after a warm-up of {}", time(load.warm_up.0)) };
-        let mut lines =
-            vec![format!("{} {}{warm_up}", counted(load.buyers.into(), client), self.length()), arrivals_line(&load.arrivals), work];
+        let mut lines = match &load.fans {
+            Some(fans) => fan_lines(fans),
+            None => vec![format!("{} {}{warm_up}", counted(load.buyers.into(), client), self.length()), arrivals_line(&load.arrivals)],
+        };
+        lines.push(work);
         if let Some(background) = load.background_load() {
             lines.push(format!("{} with workload {}", counted(background.buyers.into(), "background client"), background.subject()));
         }
@@ -204,6 +210,24 @@ fn start_time(fault: &PlannedFault) -> String {
         Some(trigger) => format!("{due}, on the next event {}", describe_choice(&trigger.event)),
         None => due,
     }
+}
+
+fn fan_lines(fans: &Fans) -> Vec<String> {
+    let shape = match fans.shape {
+        _ if fans.over().is_zero() => "",
+        Shape::Even => ", at equal intervals",
+        Shape::Random => ", at random moments",
+        Shape::Rush => ", most of them early",
+    };
+    let retries = fans.retries.map(|retries| format!(", tries again at most {}", counted(retries.into(), "time"))).unwrap_or_default();
+    let mut lines = vec![
+        format!("{}{shape}", describe_crowd(fans.info())),
+        format!("each orders once{retries} and leaves after {}", time(fans.patience.0)),
+    ];
+    if fans.other_choices > 0 {
+        lines.push(format!("after \"sold out\", a fan tries up to {}", counted(fans.other_choices.into(), "other ticket type")));
+    }
+    lines
 }
 
 fn arrivals_line(arrivals: &Arrivals) -> String {

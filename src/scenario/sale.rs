@@ -20,9 +20,9 @@ use super::{Override, Scenario, ScenarioError, Source, available};
 pub(crate) const HOLD_MAX: Span = Span::seconds(10);
 
 impl Scenario {
-    /// Whether a fault or the end of the load waits for tickets to be sold.
+    /// Whether the run counts the tickets as they are sold: for its fans, for a fault or for the end of the load.
     pub fn follows_sale(&self) -> bool {
-        self.load.ends_sold_out || self.faults.iter().any(ScheduledFault::waits_for_sale)
+        self.load.fans.is_some() || self.load.ends_sold_out || self.faults.iter().any(ScheduledFault::waits_for_sale)
     }
 
     /// Whether a fault that is made for a program's instances also works on this scenario's buyers.
@@ -64,6 +64,9 @@ impl Scenario {
 
     /// Adapts a built-in scenario to the user's numbers and faults, for which it was not tuned.
     pub(super) fn fit_to_crowd(&mut self, source: &Source, overrides: &[Override]) {
+        if self.load.fans.is_some() {
+            return;
+        }
         let is_chosen = |key: &str| is_chosen_by_user(source, overrides, key);
         let has_own_faults = overrides.iter().any(|flag| flag.is_typed_for("fault") && flag.path() == "fault");
         if !is_chosen("load.exact_shares") && (has_own_faults || self.has_more_demand_than_stock()) {
@@ -122,7 +125,8 @@ pub(super) fn announce_replaced_stock(source: &Source, scenario: &Scenario) {
 /// Whether the run can count the tickets that it waits for, from the first one on.
 pub(super) fn check(scenario: &Scenario) -> Checked {
     let (load, waiting) = (&scenario.load, scenario.faults.iter().position(ScheduledFault::waits_for_sale));
-    let path = waiting.map_or_else(|| "load.ends_sold_out".to_owned(), |index| format!("fault.{index}.when"));
+    let of_load = if load.fans.is_some() { "load.fans" } else { "load.ends_sold_out" };
+    let path = waiting.map_or_else(|| of_load.to_owned(), |index| format!("fault.{index}.when"));
     let (obstacle, help) = if !scenario.follows_sale() {
         return Ok(());
     } else if !load.is_to_sell() {
@@ -133,7 +137,7 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
         ("a fault cannot wait for an alarm as well", "remove `when` from the fault that responds to the alarm")
     } else if load.arrivals.has_share() {
         ("the calibration would sell tickets before the load", "give the rate in operations per second")
-    } else if !load.warm_up.0.is_zero() {
+    } else if !load.warm_up.0.is_zero() && load.fans.is_none() {
         ("the warm-up would sell tickets before the load", "set load.warm_up = \"0s\"")
     } else {
         return Ok(());

@@ -88,7 +88,7 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     if let Some(drivers @ ..=DRIVERS_MAX) = scenario.load.drivers {
         // Drivers cannot follow a restore, and the wait for their clocks would change the timing that a canary's bug needs.
         let can_use_drivers = !restores && scenario.canary.is_none();
-        scenario.load.drivers = can_use_drivers.then(|| drivers.min(scenario.load.buyers.try_into().unwrap_or(u8::MAX)));
+        scenario.load.drivers = can_use_drivers.then(|| drivers.min(scenario.load.clients().try_into().unwrap_or(u8::MAX)));
     }
     if is_local && is_varied(scenario) {
         scenario.cluster.check_availability = true;

@@ -104,7 +104,7 @@ impl Scenario {
 
     /// The operations per second, unless they depend on the cluster's speed.
     pub(crate) fn fixed_rate(&self) -> Option<f64> {
-        Some(self.load.offered_rate()).filter(|rate| rate.is_finite() && (!self.load.arrivals.is_closed() || *rate < ASSUMED_RATE))
+        Some(self.load.offered_rate()).filter(|rate| rate.is_finite() && (!self.load.arrival_model().is_closed() || *rate < ASSUMED_RATE))
     }
 
     /// The volume after the initial keys and a load of this rate and length.

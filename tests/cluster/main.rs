@@ -30,6 +30,7 @@ mod exec;
 mod external;
 mod failover;
 mod fair_comparisons;
+mod fans;
 mod fault;
 mod fault_disks;
 mod fault_members;

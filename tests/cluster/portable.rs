@@ -117,7 +117,7 @@ mod alone {
         let (_, command) = output.stdout.split_once("  ticketcd run sale").unwrap();
         let words = crate::support::manual::words(&format!("run sale {} --dry-run", command.replace("\\\n", "").trim()));
         let plan = laptop.expect(0, &words.iter().map(String::as_str).collect::<Vec<_>>()).await;
-        assert!(plan.contains("3,000 tickets") && result["tickets"]["sold"] == 3_000, "{plan}\n{result:#}");
+        assert!(plan.contains("5,000 tickets") && result["tickets"]["sold"] == 5_000, "{plan}\n{result:#}");
         assert!(result["resources"]["host"].is_null(), "only Linux reports the machine's CPU time: {:#}", result["resources"]);
         assert!(result["host"]["memory_mib"].as_u64().unwrap() > 0);
 

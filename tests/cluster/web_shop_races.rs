@@ -85,6 +85,17 @@ fn a_limit_per_user_is_raced() {
 }
 
 #[test]
+fn fans_sell_out_a_shop_with_a_limit_per_user() {
+    let settings = ["shop.limit_per_user=1", "load.fans={ count = 60, over = '1s', patience = '60s' }"];
+    let sale = Sale::run("none", 30, 1, &settings);
+    sale.output.expect_code(0).expect_stdout("30 of 30 sold");
+    let outcomes = &sale.result()["load"]["order_outcomes"];
+    // The trial order and the race at the limit have taken a ticket each.
+    assert_eq!((&outcomes["sold"], &outcomes["sold_out"], &outcomes["declined"]), (&28.into(), &32.into(), &0.into()));
+    Sale::run("checks-early", 30, 1, &settings).expect_anomaly("answers", "limit_exceeded");
+}
+
+#[test]
 fn a_limit_that_the_load_cannot_race_is_raced_before_it_or_does_not_pass() {
     let alone = |stock| Sale::run("checks-early", stock, 3, &["load.buyers=1", "load.total=1", "shop.limit_per_user=3"]);
     alone(40).expect_anomaly("answers", "limit_exceeded");

@@ -7,6 +7,7 @@ mod catalogue;
 mod documented_commands;
 mod examples;
 mod explanations;
+mod fans;
 mod golden;
 mod hostile_scenarios;
 mod net;

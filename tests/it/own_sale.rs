@@ -8,7 +8,7 @@ use crate::support::manual::words;
 use crate::support::{Output, ticketcd};
 
 /// A dry run in a directory that has `mine.toml` with these keys, and a small catalogue.
-fn dry_run_with(file: &str, line: &str) -> Output {
+pub fn dry_run_with(file: &str, line: &str) -> Output {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("mine.toml"), format!("name = 'mine'\n{file}")).unwrap();
     fs::write(directory.path().join("list.csv"), "event,price,quantity\nGala,10,30\n").unwrap();
@@ -17,16 +17,16 @@ fn dry_run_with(file: &str, line: &str) -> Output {
     ticketcd(&words).arg("--dry-run").env("COLUMNS", "500").current_dir(directory.path()).run()
 }
 
-fn dry_run(line: &str) -> Output {
+pub fn dry_run(line: &str) -> Output {
     dry_run_with("", line)
 }
 
-fn scenario(line: &str) -> Value {
+pub fn scenario(line: &str) -> Value {
     dry_run(&format!("{line} --json")).expect_code(0).json()
 }
 
 /// When each fault begins: its share if it has one, and otherwise its time.
-fn starts(line: &str) -> Vec<String> {
+pub fn starts(line: &str) -> Vec<String> {
     let start = |fault: &Value| fault["when"]["event"]["sold"].as_str().or(fault["at"].as_str()).unwrap().to_owned();
     scenario(line)["fault"].as_array().unwrap().iter().map(start).collect()
 }
@@ -121,14 +121,17 @@ fn a_mistake_in_a_fault_gets_its_position_and_an_example_that_works() {
 #[test]
 fn the_dry_run_says_when_a_fault_will_miss_the_sale_or_its_share() {
     for (line, warning) in [
-        ("run sale --fault 'kill leader at 20s'", "over within 1 s, before fault 1 at 20 s"),
+        ("run sale --buyers 100 --fault 'kill leader at 20s'", "over within 1 s, before fault 1 at 20 s"),
         ("run quickstart --tickets 200", "before fault 1 at 3 s and 1 more"),
-        ("run sale --catalogue list.csv --fault 'kill leader at 2s'", "before fault 1 at 2 s"),
+        ("run sale --buyers 100 --catalogue list.csv --fault 'kill leader at 2s'", "before fault 1 at 2 s"),
         ("run flash-sale --tickets 300 --no-faults", "calibration of the rate will probably sell all 300 tickets"),
         ("run sale --rate 5 --duration 10s --fault 'kill leader at 90%'", "end before 90% of the tickets are sold"),
-        ("run sale --drivers 2 --fault 'kill leader'", "drivers cannot be held back"),
+        ("run sale --buyers 100 --drivers 2 --fault 'kill leader'", "drivers cannot be held back"),
         ("exec exec-shop --fault 'kill leader at 5%'", "Your program's purchases cannot be held back"),
-        ("run sale --tickets 10 --fault 'kill leader'", "by up to 2 tickets"),
+        ("run sale --buyers 100 --tickets 10 --fault 'kill leader'", "by up to 2 tickets"),
+        ("run sale --fans 100 --fault 'kill leader at 50%'", "100 fans will probably buy less than 50% of the tickets"),
+        ("run sale --fans 100 --over 2s --fault 'kill leader at 5s'", "will probably have left before fault 1 at 5 s"),
+        ("run sale --fans 9000 --over 30s --fault 'kill leader at 20s'", "over within 3 s, before fault 1 at 20 s"),
         ("run concert --skip-unavailable-faults", "load.exact_shares = false"),
     ] {
         dry_run(line).expect_code(0).expect_unwrapped(warning);
@@ -136,6 +139,8 @@ fn the_dry_run_says_when_a_fault_will_miss_the_sale_or_its_share() {
     for line in [
         "run sale --rate 10 --fault 'kill leader at 20s'",
         "run sale --buyers 5000 --fault 'kill leader'",
+        "run sale --fault 'kill leader at 20s'",
+        "run sale --drivers 2 --tickets 10 --fault 'kill leader'",
         "run concert --skip-unavailable-faults --stock 500",
     ] {
         let text = dry_run(line).expect_code(0).text();

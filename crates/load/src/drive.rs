@@ -63,7 +63,7 @@ impl Load {
 
     /// Creates a load whose operations are sent by `generator`, such as a pool of driver processes.
     pub fn with_generator(settings: &LoadSettings, generator: Arc<dyn LoadGenerator>, sink: Sink) -> Self {
-        Self { generator, arrivals: settings.arrivals.clone(), base_rate: 0.0, total: settings.total, sink }
+        Self { generator, arrivals: settings.arrivals.clone(), base_rate: 0.0, total: settings.operations(), sink }
     }
 
     /// What sends the operations, and counts them.

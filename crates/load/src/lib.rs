@@ -2,13 +2,14 @@
 //! defragments the cluster during the load.
 //!
 //! Each worker is one simulated client. In a closed-loop load, a worker starts its next operation when the previous one ends. In an
-//! open-loop load, operations are handed to the workers on a schedule, whether or not the cluster keeps up. What an operation does is up
-//! to the workload, and `table` lists the workloads.
+//! open-loop load, operations are handed to the workers on a schedule, whether or not the cluster keeps up. A crowd of fans gets as many
+//! workers as it needs. What an operation does is up to the workload, and `table` lists the workloads.
 
 mod arrivals;
 mod background;
 mod choice;
 mod drive;
+pub mod fans;
 mod generator;
 mod housekeeping;
 mod seeder;

@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::types::{Arrivals, Cancellations, Closed, Dataset, Housekeeping, KeepAlive, Mix, Pinning, Queries, Watchers};
+use ticketcd_base::settings::types::{
+    Arrivals, Cancellations, Closed, Constant, Dataset, Housekeeping, KeepAlive, Mix, Pinning, Queries, Watchers,
+};
 use ticketcd_base::settings::units::{Rate, Span, Target};
 use ticketcd_history::MemberIndex;
 use ticketcd_model::Keyspace;
 
+use super::fans::Fans;
 use super::shop::{Alternatives, OptimisticSettings, ShopSettings, Strategy};
 use super::table::{ApiSettings, Workload};
 use super::workload::{WorkloadPlan, WorkloadSettings};
@@ -17,6 +20,9 @@ use super::workload::{WorkloadPlan, WorkloadSettings};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Load {
+    /// Sell to a crowd of fans, who order once each, instead of to buyers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fans: Option<Fans>,
     /// Number of buyers, or of clients if the workload is not the shop. Each runs one operation at a time.
     #[serde(alias = "clients")]
     pub buyers: u32,
@@ -44,8 +50,8 @@ pub struct Load {
     pub alternatives: Alternatives,
     /// How long the load runs, excluding the warm-up.
     pub duration: Span,
-    /// End the load after this many operations, excluding the warm-up. `duration` then becomes an upper limit. The scenario must have no
-    /// faults.
+    /// End the load after this many operations, excluding the warm-up. `duration` then becomes an upper limit. Each fault must wait for a
+    /// share of the sale, or be due before a fixed rate reaches the total.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub total: Option<u32>,
     /// End the load soon after the cluster recovers from the last scheduled fault. `duration` then becomes an upper limit, and random
@@ -67,7 +73,9 @@ pub struct Load {
     pub arrivals: Arrivals,
     /// The operations that buyers perform, as relative weights.
     pub mix: Mix,
-    /// Maximum number of tickets of one type in an order. The quantity is sampled uniformly from 1 to this value.
+    /// Minimum number of tickets of one type in an order. For orders of a fixed size, give `quantity_max` the same value.
+    pub quantity_min: u32,
+    /// Maximum number of tickets of one type in an order. The quantity is sampled uniformly from `quantity_min` to this value.
     pub quantity_max: u32,
     /// Maximum number of ticket types in an order. The number is sampled uniformly from 1 to this value.
     pub types_max: u32,
@@ -103,6 +111,7 @@ pub struct Load {
 impl Default for Load {
     fn default() -> Self {
         Self {
+            fans: None,
             buyers: 100,
             in_flight_min: None,
             operations_min: None,
@@ -118,6 +127,7 @@ impl Default for Load {
             warm_up: Span::seconds(1),
             arrivals: Arrivals::Closed(Closed { think: Span::milliseconds(0) }),
             mix: Mix::default(),
+            quantity_min: 1,
             quantity_max: 2,
             types_max: 1,
             buyers_per_user: 1,
@@ -169,16 +179,39 @@ impl Load {
         }
     }
 
+    /// How many clients take part: the fans, or else the buyers.
+    pub fn clients(&self) -> u32 {
+        self.fans.as_ref().map_or(self.buyers, Fans::count)
+    }
+
+    /// How many clients are likely to have a request in flight at the worst moment. Fans pile up for as long as a request may take.
+    pub fn concurrency(&self) -> u32 {
+        self.fans.as_ref().map_or(self.buyers, |fans| fans.arriving_within(self.timeout.0))
+    }
+
+    /// The number of operations after which the load ends, if that is fixed. Each fan counts as one.
+    pub fn operations(&self) -> Option<u32> {
+        self.fans.as_ref().map(Fans::count).or(self.total)
+    }
+
+    /// The arrival model that describes the load. Fans are an open loop.
+    pub fn arrival_model(&self) -> Arrivals {
+        match &self.fans {
+            Some(fans) => Arrivals::Constant(Constant { rate: Rate::PerSecond(fans.rate()) }),
+            None => self.arrivals.clone(),
+        }
+    }
+
     /// Whether `duration` is only an upper limit, because something else ends the load.
     pub fn is_open_ended(&self) -> bool {
-        self.total.is_some() || self.ends_with_faults || self.ends_sold_out || self.arrivals.is_search()
+        self.operations().is_some() || self.ends_with_faults || self.ends_sold_out || self.arrivals.is_search()
     }
 
     /// The minimum number of operations, if the load has one and can be extended to reach it. A closed-loop load completes fewer operations
     /// on a busy machine, so without a minimum a short run could pass after testing very little. For any other load, `operations_min`
     /// counts only if the run has to stop that load early.
     pub fn minimum_operations(&self) -> Option<u64> {
-        self.operations_min.filter(|_| self.arrivals.is_closed() && self.total.is_none()).map(u64::from)
+        self.operations_min.filter(|_| self.arrivals.is_closed() && self.operations().is_none()).map(u64::from)
     }
 
     /// The members in `only_members`.
@@ -191,7 +224,7 @@ impl Load {
 
     /// How long the measurement window lasts at this many operations per second.
     pub fn duration_at(&self, rate: f64) -> Duration {
-        let needed = self.total.and_then(|total| Duration::try_from_secs_f64(f64::from(total) / rate).ok());
+        let needed = self.operations().and_then(|total| Duration::try_from_secs_f64(f64::from(total) / rate).ok());
         needed.map_or(self.duration.0, |needed| needed.min(self.duration.0))
     }
 
@@ -201,7 +234,7 @@ impl Load {
             Rate::PerSecond(rate) => *rate,
             Rate::Share(_) => f64::INFINITY,
         };
-        match &self.arrivals {
+        match &self.arrival_model() {
             Arrivals::Search(_) => f64::INFINITY,
             Arrivals::Closed(closed) => f64::from(self.buyers) / closed.think.0.as_secs_f64(),
             Arrivals::Constant(constant) | Arrivals::Poisson(constant) => per_second(&constant.rate),
@@ -237,7 +270,7 @@ impl Load {
 
     /// Collects what a workload needs to know about a run with this load.
     pub fn workload_plan<'a>(&'a self, dataset: &'a Dataset, seed: u64, keys: &'a Keyspace) -> WorkloadPlan<'a> {
-        WorkloadPlan { clients: self.buyers, duration: self.duration.0, housekeeping: &self.housekeeping, dataset, seed, keys }
+        WorkloadPlan { clients: self.clients(), duration: self.duration.0, housekeeping: &self.housekeeping, dataset, seed, keys }
     }
 
     /// The weights in the shop's `mix`, each with its key in the scenario.
@@ -260,12 +293,15 @@ impl Load {
 impl<'a> From<&'a Load> for ShopSettings<'a> {
     /// Borrows the keys of `[load]` that configure the shop.
     fn from(load: &'a Load) -> Self {
-        let Load { buyers, buyers_per_user, strategy, mix, quantity_max, types_max, queries, cancellations, watchers, .. } = load;
+        let Load { fans, buyers_per_user, strategy, mix, quantity_min, quantity_max, types_max, queries, cancellations, watchers, .. } =
+            load;
         Self {
-            buyers: *buyers,
+            fans: fans.as_ref(),
+            buyers: load.clients(),
             buyers_per_user: *buyers_per_user,
             strategy,
             mix,
+            quantity_min: *quantity_min,
             quantity_max: *quantity_max,
             types_max: *types_max,
             queries,

@@ -10,7 +10,7 @@ use super::settings::Load as LoadSettings;
 /// The part of a load that one process runs.
 #[derive(Clone, Debug)]
 pub struct Share {
-    /// The numbers of the workers in this process.
+    /// The numbers of the workers in this process, or of its fans.
     pub workers: Range<u32>,
     /// The number of processes that share the load. They all generate the same arrival times from the seed, and take them in turn.
     pub processes: usize,
@@ -21,7 +21,7 @@ pub struct Share {
 impl Share {
     /// The share of a process that runs the whole load alone.
     pub fn whole(settings: &LoadSettings) -> Self {
-        Self { workers: 0..settings.buyers, processes: 1, position: 0 }
+        Self { workers: 0..settings.clients(), processes: 1, position: 0 }
     }
 
     /// This process's part of a number of things that the processes take in turn, such as operations.

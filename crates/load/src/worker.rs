@@ -14,6 +14,8 @@ use ticketcd_history::request::Request;
 use ticketcd_history::{Blob, Nanos};
 use tokio_util::sync::CancellationToken;
 
+use super::fans::Fan;
+
 /// A boxed future, which lets a trait object have asynchronous methods.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -32,6 +34,9 @@ pub trait Worker: Send + Sync {
     /// Runs one operation that was scheduled to start at `due`. Returns whether the operation got a response, which is false if it was
     /// rejected or if its outcome is unknown.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool>;
+
+    /// Makes the next operation this fan's visit. Only the shop has fans.
+    fn assign_fan(&mut self, _fan: Fan) {}
 
     /// Tells the worker what will end the next interval of the load, in case it pauses within an operation.
     fn begin_interval(&mut self, _stop: &CancellationToken) {}

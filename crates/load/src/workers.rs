@@ -1,13 +1,14 @@
 //! The workers that run in this process.
 //!
 //! In a closed-loop load, a worker starts its next operation after the previous one has ended and its think time has passed. In an
-//! open-loop load, operations are handed to the workers when they are due, whether or not the cluster keeps up.
+//! open-loop load, operations are handed to the workers when they are due, whether or not the cluster keeps up. A fan who finds no
+//! idle worker gets a new one.
 
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -26,6 +27,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::arrivals::Arrivals;
+use super::fans::{Fan, Fans};
 use super::generator::{Counts, Interval, LoadGenerator, ShedQueue};
 use super::settings::Load as LoadSettings;
 use super::share::Share;
@@ -56,13 +58,26 @@ pub fn balancer(settings: &LoadSettings, clients: &[Client]) -> Option<Arc<Balan
 
 /// How many more operations may become due in an interval, if that is limited.
 #[derive(Clone)]
-struct Allowance(Option<Arc<AtomicU64>>);
+struct Allowance {
+    shared: Option<Arc<AtomicU64>>,
+    /// Whether one more operation is set aside for this worker.
+    has_own: bool,
+}
 
 impl Allowance {
+    fn new(total: Option<u64>) -> Self {
+        Self { shared: total.map(|total| Arc::new(AtomicU64::new(total))), has_own: false }
+    }
+
+    /// A worker's view of the allowance, with one operation set aside for it if any is left.
+    fn for_worker(&mut self) -> Self {
+        Self { has_own: self.take(), shared: self.shared.clone() }
+    }
+
     /// Takes one operation from the allowance. Returns false if none is left.
-    fn take(&self) -> bool {
-        let Some(left) = &self.0 else { return true };
-        left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+    fn take(&mut self) -> bool {
+        let Some(left) = &self.shared else { return true };
+        std::mem::take(&mut self.has_own) || left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 }
 
@@ -82,6 +97,7 @@ pub struct Workers {
     counters: Arc<Mutex<Counts>>,
     shed: ShedQueue,
     share: Share,
+    fans: Option<Fans>,
     seed: u64,
     sink: Sink,
     /// One client for each member, and the balancer if the workers fail over.
@@ -90,6 +106,8 @@ pub struct Workers {
     pinning: Pinning,
     /// The members in `only_members`.
     chosen: Vec<MemberIndex>,
+    /// The leader at the start of the load, if all workers are to use it.
+    first_leader: OnceLock<MemberIndex>,
     timeout: Duration,
     /// Present on an existing cluster.
     throttle: Option<Arc<Throttle>>,
@@ -103,13 +121,16 @@ impl LoadGenerator for Workers {
             for counted in &mut workers {
                 counted.worker.begin_interval(stop);
             }
-            let own_total = interval.total.map(|total| u64::from(self.share.of(total)));
-            let allowance = Allowance(own_total.map(|total| Arc::new(AtomicU64::new(total))));
-            let workers = if let ArrivalSettings::Closed(closed) = &interval.arrivals {
-                let run = |worker: CountedWorker| {
-                    worker.run_closed_loop(closed.think.0, allowance.clone(), self.throttle.clone(), self.sink.clock(), stop.clone())
+            let mut allowance = Allowance::new(interval.total.map(|total| u64::from(self.share.of(total))));
+            let workers = if let Some(fans) = &self.fans {
+                self.serve_fans(fans, stop).await
+            } else if let ArrivalSettings::Closed(closed) = &interval.arrivals {
+                // Every worker gets its first operation before any gets a second one.
+                let allowances: Vec<Allowance> = workers.iter().map(|_| allowance.for_worker()).collect();
+                let run = |(worker, allowance): (CountedWorker, Allowance)| {
+                    worker.run_closed_loop(closed.think.0, allowance, self.throttle.clone(), self.sink.clock(), stop.clone())
                 };
-                workers.into_iter().map(run).collect::<JoinSet<_>>().join_all().await
+                workers.into_iter().zip(allowances).map(run).collect::<JoinSet<_>>().join_all().await
             } else {
                 let rng = stream(self.seed, "arrivals", interval.stream);
                 let arrivals = Arrivals::new(interval.arrivals, interval.base_rate, interval.duration, rng);
@@ -149,36 +170,45 @@ impl Workers {
         clients: &[Client],
         sink: Sink,
     ) -> Self {
-        let workload: Arc<dyn ActiveWorkload> = workload.into();
-        let counters = Arc::new(Mutex::new(Counts::default()));
-        let balancer = balancer(settings, clients);
-        let chosen = settings.chosen_members();
-        let new_worker = |number: u32| {
-            let member =
-                if chosen.is_empty() { member_of_worker(number as usize, clients) } else { chosen[number as usize % chosen.len()] };
-            let client = RecordingClient::new(clients.to_vec(), member, settings.timeout.0, sink.clone()).through(balancer.clone());
-            CountedWorker {
-                worker: Arc::clone(&workload).worker(number, client),
-                think_time_rng: stream(seed, "thoughts", number),
-                pinning: settings.members,
-                counters: Arc::clone(&counters),
-            }
-        };
-        let idle = Mutex::new(share.workers.clone().map(new_worker).collect());
-        Self {
-            workload,
-            idle,
-            counters,
+        let workers = Self {
+            workload: workload.into(),
+            idle: Mutex::default(),
+            counters: Arc::default(),
             shed: ShedQueue::default(),
             share,
+            fans: settings.fans.clone(),
             seed,
             sink,
             clients: clients.to_vec(),
-            balancer,
+            balancer: balancer(settings, clients),
             pinning: settings.members,
-            chosen,
+            chosen: settings.chosen_members(),
+            first_leader: OnceLock::new(),
             timeout: settings.timeout.0,
             throttle: None,
+        };
+        if workers.fans.is_none() {
+            *workers.idle.lock() = workers.share.workers.clone().map(|number| workers.new_worker(number)).collect();
+        }
+        workers
+    }
+
+    fn new_worker(&self, number: u32) -> CountedWorker {
+        let client = RecordingClient::new(self.clients.clone(), self.member_of(number), self.timeout, self.sink.clone());
+        CountedWorker {
+            worker: Arc::clone(&self.workload).worker(number, client.through(self.balancer.clone())),
+            think_time_rng: stream(self.seed, "thoughts", number),
+            pinning: self.pinning,
+            counters: Arc::clone(&self.counters),
+        }
+    }
+
+    /// The member that the worker or the fan with this number sends to, unless a balancer chooses.
+    fn member_of(&self, number: u32) -> MemberIndex {
+        match self.first_leader.get() {
+            Some(leader) => *leader,
+            None if self.chosen.is_empty() => member_of_worker(number as usize, &self.clients),
+            None => self.chosen[number as usize % self.chosen.len()],
         }
     }
 
@@ -252,6 +282,7 @@ impl Workers {
 
     async fn move_to_leader(&self) -> Result<(), SeedError> {
         let leader = self.leader().await?;
+        self.first_leader.get_or_init(|| leader);
         for counted in self.idle.lock().iter_mut() {
             counted.worker.client().move_to(leader);
         }
@@ -262,13 +293,48 @@ impl Workers {
         std::mem::take(&mut self.idle.lock())
     }
 
+    /// Lets this process's fans in as they arrive, until `stop` is cancelled. Returns the workers after their last fans have left.
+    ///
+    /// A worker serves one fan after another, as a shop's threads would, so memory depends on how many fans wait at once and not on the
+    /// size of the crowd.
+    async fn serve_fans(&self, fans: &Fans, stop: &CancellationToken) -> Vec<CountedWorker> {
+        let clock = self.sink.clock();
+        let began = clock.now();
+        let mut idle: Vec<CountedWorker> = Vec::new();
+        let mut busy: JoinSet<CountedWorker> = JoinSet::new();
+        for (fan, offset) in fans.arrivals(self.seed, &self.share) {
+            let arrival = began.saturating_add(offset);
+            if arrival > clock.now() {
+                stop.run_until_cancelled(sleep_until(clock.instant(arrival).into())).await;
+            }
+            if stop.is_cancelled() {
+                break;
+            }
+            while let Some(done) = busy.try_join_next() {
+                idle.push(done.unwrap_or_else(|error| resume_unwind(error.into_panic())));
+            }
+            let mut worker = idle.pop().unwrap_or_else(|| {
+                let mut counted = self.new_worker(fan.number);
+                counted.worker.begin_interval(stop);
+                counted
+            });
+            worker.worker.client().move_to(self.member_of(fan.place));
+            self.counters.lock().offered += 1;
+            busy.spawn(worker.serve(fan, arrival, self.throttle.clone(), stop.clone()));
+            // Thousands of fans may be due at once, and the first of them should not wait until the last has a worker.
+            tokio::task::coop::consume_budget().await;
+        }
+        idle.extend(busy.join_all().await);
+        idle
+    }
+
     /// Runs an open-loop load until `stop` is cancelled. Each arrival goes to the worker that has been idle the longest, and is shed if
     /// no worker becomes free in time. Returns the workers after their last operations have ended.
     async fn run_open_loop(
         &self,
         workers: Vec<CountedWorker>,
         arrivals: Arrivals,
-        allowance: Allowance,
+        mut allowance: Allowance,
         stop: &CancellationToken,
     ) -> Vec<CountedWorker> {
         let counters = &self.counters;
@@ -364,12 +430,26 @@ impl CountedWorker {
         responded
     }
 
+    /// Serves a fan. Only the protection of an existing cluster can make the fan wait, and the run reports that.
+    async fn serve(mut self, fan: Fan, arrival: Nanos, throttle: Option<Arc<Throttle>>, stop: CancellationToken) -> Self {
+        let mut reservation = None;
+        if let Some(throttle) = throttle {
+            reservation = stop.run_until_cancelled(throttle.await_operation()).await;
+            if reservation.is_none() {
+                return self;
+            }
+        }
+        self.worker.assign_fan(fan);
+        self.operate(arrival, reservation).await;
+        self
+    }
+
     /// Runs one operation after another until `stop` is cancelled, with exponentially distributed think times between them. The
     /// operation that is in flight then is allowed to finish.
     async fn run_closed_loop(
         mut self,
         think_mean: Duration,
-        allowance: Allowance,
+        mut allowance: Allowance,
         throttle: Option<Arc<Throttle>>,
         clock: Clock,
         stop: CancellationToken,

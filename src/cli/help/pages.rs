@@ -88,7 +88,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         &[
             (
                 "Sell your own tickets while the leader is killed",
-                "ticketcd run sale --tickets 500 --buyers 200 --fault 'kill leader at 50%'",
+                "ticketcd run sale --fans 5000 --tickets 3000 --fault 'kill leader at 50%'",
             ),
             (
                 "Send 500 puts and reads per second, and fail if puts are too slow",

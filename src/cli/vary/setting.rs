@@ -10,7 +10,7 @@ use crate::scenario::keys::{Kind, ValueType, sections};
 use crate::scenario::{Override, Scenario};
 
 /// Other names for scenario keys: ticketcd's own flags, and the etcd flags that ticketcd derives from a key.
-const SHORT_NAMES: [(&str, &str); 16] = [
+const SHORT_NAMES: [(&str, &str); 18] = [
     ("members", "cluster.members"),
     ("peer-round-trip", "cluster.peer_round_trip"),
     ("drivers", "load.drivers"),
@@ -18,6 +18,8 @@ const SHORT_NAMES: [(&str, &str); 16] = [
     ("tickets", "dataset.tickets"),
     ("stock", "dataset.stock"),
     ("price", "dataset.price"),
+    ("fans", "load.fans.count"),
+    ("over", "load.fans.over"),
     ("clients", "load.buyers"),
     ("buyers", "load.buyers"),
     ("load.clients", "load.buyers"),

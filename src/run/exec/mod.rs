@@ -89,7 +89,7 @@ impl Exec {
         let urls = ports.urls_with(if scenario.cluster.tls { "https" } else { "http" });
         let web_shop = scenario.shop.as_ref().map(|api| {
             let dataset = Dataset::generate(&scenario.dataset, seed, keys).map_err(|error| error.to_string())?;
-            web::Setup::new(api, &dataset, keys, scenario.load.buyers).map(Box::new).map_err(|error| error.to_string())
+            web::Setup::new(api, &dataset, keys, scenario.users_needed()).map(Box::new).map_err(|error| error.to_string())
         });
         let web_shop = web_shop.transpose().map_err(RunError::Refused)?;
         Ok((Self { command: command.to_vec(), setup, urls, web_shop }, ports))

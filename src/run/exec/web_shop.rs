@@ -71,7 +71,9 @@ async fn open(
     let opening = Opening {
         instances: program.faults.instances.first_ports(),
         start_timeout: plan.settings.start_timeout.0,
-        buyers: plan.shop.load.buyers,
+        buyers: plan.shop.load.clients(),
+        has_fans: plan.shop.load.fans.is_some(),
+        reserves: plan.settings.reserves_for.is_some(),
         timeout: plan.shop.load.timeout.0,
         seed: plan.shop.workload.seed,
         run_tag: plan.shop.run_tag,

@@ -89,7 +89,7 @@ impl Guard {
         let guard = Self {
             members: prepared.found().to_vec(),
             keys: keys.clone(),
-            clients: scenario.load.buyers,
+            clients: scenario.load.concurrency(),
             load,
             steps: faults.chain(housekeeping).collect(),
             has_leases: prepared.etcd().supports(Feature::Leases),

@@ -55,7 +55,7 @@ impl Estimate {
         Self {
             time: scenario.run_time(),
             volume,
-            memory: volume.checking_memory() + f64::from(load.buyers) * MEMORY_PER_CLIENT,
+            memory: volume.checking_memory() + f64::from(load.concurrency()) * MEMORY_PER_CLIENT,
             is_rate_assumed: scenario.fixed_rate().is_none(),
             members_memory: members * (MEMBER_MEMORY_MIN + database.min(quota) * MEMBER_MEMORY_PER_BYTE),
             members_disk: members * (database.min(quota) + wal),

@@ -64,7 +64,7 @@ fn use_of_cluster(scenario: &Scenario, external: &External, target: &str) -> Vec
     actions.push(format!(
         "send it the {} workload from {} for {}",
         load.workload.name(),
-        counted(load.buyers.into(), "client"),
+        counted(load.clients().into(), "client"),
         load.duration
     ));
     for (name, what) in [("time_scale", "multiply its times by"), ("load", "use the load"), ("dataset", "use the dataset")] {

@@ -7,6 +7,7 @@ use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{Detours, FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
+use ticketcd_load::fans::Fans;
 use ticketcd_model::Keyspace;
 use ticketcd_testbed::testbed::Prepared;
 
@@ -35,7 +36,7 @@ pub(super) fn describe(
     let keeps_release = !plan.faults.iter().any(|fault| fault.inject.kind().changes_release());
     let lease_checkpoints = if keeps_release { scenario.cluster.lease_checkpoints(&prepared.etcd().version) } else { None };
     let script_copies = match script {
-        Some(script) if scenario.load.drivers.is_none() => Some(script.copies_for(scenario.load.buyers)),
+        Some(script) if scenario.load.drivers.is_none() => Some(script.copies_for(scenario.load.clients())),
         // If there are drivers, each of them starts its own copies of the script.
         _ => None,
     };
@@ -77,9 +78,9 @@ pub(super) fn describe(
             },
         },
         host: host::describe(),
-        crowd: None,
+        crowd: scenario.load.fans.as_ref().map(Fans::info),
         expect: scenario.expect.clone(),
-        drivers: DriverInfo::sharing(scenario.load.buyers, scenario.load.drivers.unwrap_or(0)),
+        drivers: DriverInfo::sharing(scenario.load.clients(), scenario.load.drivers.unwrap_or(0)),
         pods: in_pod.map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
         program: None,
         is_staged: false,

@@ -1,5 +1,7 @@
 //! The load.
 
+use std::time::Duration;
+
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{check_member, span, span_or_none, within_load};
 use ticketcd_base::settings::types::{Arrivals, Cancellations, Dataset, Housekeeping, Pinning, Queries, Watchers};
@@ -11,6 +13,8 @@ use ticketcd_load::table::Workload;
 use ticketcd_load::workload::{SizeScope, check_weights};
 use ticketcd_report::numbers::count;
 use ticketcd_shop::shop::purchase::{Strategy, StrategyScope};
+use ticketcd_testbed::fault::Plan;
+use ticketcd_testbed::fault::settings::ScheduledFault;
 use ticketcd_testbed::testbed::{Backend, Cluster, CoordinatorSite};
 
 use super::super::Scenario;
@@ -27,6 +31,14 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     check_weights("load.mix", &load.weights())?;
     cancel(load)?;
     between("load.quantity_max", load.quantity_max, 1, limits::QUANTITY_MAX)?;
+    between("load.quantity_min", load.quantity_min, 1, limits::QUANTITY_MAX)?;
+    if load.quantity_min > load.quantity_max {
+        let problem = Problem::new(
+            "load.quantity_min",
+            format!("{} is more than load.quantity_max, which is {}", load.quantity_min, load.quantity_max),
+        );
+        return Err(problem.range("1 to `quantity_max`").help("raise load.quantity_max too"));
+    }
     between("load.types_max", load.types_max, 1, limits::TICKET_TYPES_MAX.into())?;
     if dataset.catalogue.is_none() && load.types_max > dataset.ticket_types.into() {
         let types = dataset.ticket_types;
@@ -42,11 +54,13 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     between("load.channels", load.channels.into(), 1, limits::CHANNELS_MAX.into())
 }
 
-/// Nobody knows when a load with a total ends, so nothing in it may follow a timetable.
+/// A load with a total ends when it has reached it, so a fault must wait for the sale or be due before that can happen.
 pub(super) fn total(Scenario { load, faults, random_faults, .. }: &Scenario) -> Checked {
     let Some(total) = load.total else { return Ok(()) };
     between("load.total", total, 1, limits::OPERATIONS_MAX)?;
-    if !faults.is_empty() || random_faults.is_some() {
+    let earliest_end = if load.arrivals.is_closed() { Duration::ZERO } else { load.duration_at(load.offered_rate()) };
+    let may_be_late = |(due, fault): (Duration, &ScheduledFault)| !fault.waits_for_sale() && due >= earliest_end;
+    if Plan::due_times(faults).into_iter().zip(faults).any(may_be_late) || random_faults.is_some() {
         let problem = Problem::new("load.total", "the load could end before the scenario's faults are due");
         return Err(problem.help("run without faults (--no-faults), or give the load a duration instead"));
     }
@@ -58,9 +72,9 @@ pub(super) fn total(Scenario { load, faults, random_faults, .. }: &Scenario) -> 
 }
 
 fn in_flight_min(load: &Load) -> Checked {
-    let Some(minimum) = load.in_flight_min.filter(|minimum| *minimum > load.buyers) else { return Ok(()) };
+    let Some(minimum) = load.in_flight_min.filter(|minimum| *minimum > load.clients()) else { return Ok(()) };
     let message =
-        format!("{minimum} requests can never be in flight, because each of the {} clients sends one request at a time", load.buyers);
+        format!("{minimum} requests can never be in flight, because each of the {} clients sends one request at a time", load.clients());
     Err(Problem::new("load.in_flight_min", message)
         .range("0 to `buyers`")
         .help("raise load.buyers, or drop the requirement with --set load.in_flight_min=0"))
@@ -70,9 +84,9 @@ fn in_flight_min(load: &Load) -> Checked {
 fn placement(load: &Load, backend: Backend) -> Checked {
     if let Some(drivers) = load.drivers {
         between("load.drivers", drivers.into(), 1, DRIVERS_MAX.into())?;
-        if u32::from(drivers) > load.buyers {
+        if u32::from(drivers) > load.clients() {
             let problem =
-                Problem::new("load.drivers", format!("{drivers} drivers cannot share only {}", counted(load.buyers.into(), "client")));
+                Problem::new("load.drivers", format!("{drivers} drivers cannot share only {}", counted(load.clients().into(), "client")));
             return Err(problem.help("use fewer drivers, or raise load.buyers"));
         }
     }
@@ -121,6 +135,7 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
         ("dataset", scenario.dataset != Dataset::default()),
         ("load.strategy", load.strategy != default.strategy),
         ("load.mix", load.mix != default.mix),
+        ("load.quantity_min", load.quantity_min != default.quantity_min),
         ("load.quantity_max", load.quantity_max != default.quantity_max),
         ("load.types_max", load.types_max != default.types_max),
         ("load.buyers_per_user", load.buyers_per_user != default.buyers_per_user),

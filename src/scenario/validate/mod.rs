@@ -28,6 +28,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     rounds(scenario)?;
     scenario.canary.as_ref().map_or(Ok(()), objectives::canary)?;
     scenario.cluster.check()?;
+    super::fans::check(scenario)?;
     load::workload(scenario)?;
     dataset(&scenario.dataset)?;
     load::load(scenario)?;
@@ -62,7 +63,7 @@ fn rounds(Scenario { lesson, dataset, load, cluster, .. }: &Scenario) -> Checked
             format!("one hall of at most {} seats", crate::classroom::SEATS_MAX),
             "set dataset.events and dataset.ticket_types to 1, and dataset.stock to the number of seats; or remove the rounds",
         ),
-        _ if !load.ends_sold_out || !is_here => (
+        _ if !load.ends_sold_out || !is_here || load.fans.is_some() => (
             "a sale in this process that ends when it is sold out".to_owned(),
             "set load.ends_sold_out = true, and use neither drivers nor Kubernetes; or remove the rounds",
         ),

@@ -16,6 +16,8 @@
 //!
 //! All of this lets a large crowd carry the sale past a point, or trigger a fault long before it. `exact` prevents both, at the price of
 //! fewer transactions in flight.
+//!
+//! Fans are never held. Their gate only counts, and triggers each fault when its share is sold.
 
 mod barrier;
 mod exact;
@@ -52,6 +54,7 @@ pub struct SaleGate {
     gathering_max: Duration,
     ends_sold_out: bool,
     has_exact_shares: bool,
+    may_hold: bool,
     tally: Mutex<Tally>,
     sold_out: CancellationToken,
 }
@@ -143,7 +146,13 @@ impl SaleGate {
         let mut points: Vec<Point> = faults.into_iter().map(point).collect();
         points.sort_by_key(|point| point.share);
         let (stock, tally, sold_out) = Default::default();
-        Self { stock, points, gathering_max: timeout, ends_sold_out, has_exact_shares: false, tally, sold_out }
+        Self { stock, points, gathering_max: timeout, ends_sold_out, has_exact_shares: false, may_hold: true, tally, sold_out }
+    }
+
+    /// Makes the gate admit every purchase at once.
+    #[must_use]
+    pub fn without_holds(self) -> Self {
+        Self { may_hold: false, ..self }
     }
 
     /// Call this before the first order.
@@ -220,6 +229,9 @@ impl SaleGate {
 
     /// Admits a transaction that claims the seats with these keys. It counts as in flight until the result is dropped.
     pub async fn admit_claim(&self, seats: &[Blob]) -> Admitted<'_> {
+        if !self.may_hold {
+            return self.admit_rival(seats.len() as u64, None).await;
+        }
         if self.has_exact_shares {
             return self.queue_claim(seats).await;
         }
@@ -292,6 +304,9 @@ impl SaleGate {
     /// Admits any other purchase of this many tickets. Those that compete for the same thing, `compared`, are taken to succeed one at a
     /// time.
     pub async fn admit_rival(&self, tickets: u64, compared: Option<Blob>) -> Admitted<'_> {
+        if !self.may_hold {
+            return self.add_in_flight(&mut self.tally.lock(), tickets, None).0;
+        }
         if self.has_exact_shares {
             return self.queue_rival(tickets, compared).await;
         }
@@ -375,6 +390,9 @@ impl Drop for Admitted<'_> {
             tally.claims -= 1;
             tally.waiting_claims -= u64::from(claim == Claim::Waiting);
             self.sale.trigger_by_claims(tally);
+        }
+        if !self.sale.may_hold {
+            self.sale.trigger_by_sales(tally.sold(), tally);
         }
         if self.sale.has_exact_shares {
             match self.written_at {

@@ -5,6 +5,7 @@ mod crowds;
 mod last_call;
 mod order_generator;
 mod settings;
+mod visit;
 mod watch_workload;
 
 use std::any::Any;
@@ -37,6 +38,7 @@ pub use watch_workload::WatchWorkload;
 
 use self::crowds::{CrowdOrder, Crowds};
 use super::choice::{Weights, random_index};
+use super::fans::{Fan, Fans};
 use super::worker::{Pending, Worker, call_etcd, record_operation_end};
 use super::workload::{ActiveWorkload, Opening, SeedError};
 
@@ -50,6 +52,7 @@ const PAGE_SEATS: RangeInclusive<u32> = 500..=10_000;
 pub struct ShopWorkload {
     seed: u64,
     buyers: u32,
+    fans: Option<Fans>,
     shop: Shop,
     gate: OnceLock<Arc<SaleGate>>,
     cancelling: Cancelling,
@@ -73,10 +76,11 @@ impl ShopWorkload {
         order_generator: OrderGenerator,
         watches: Option<WatchWorkload>,
     ) -> Self {
-        let ShopSettings { buyers, strategy, mix, queries, cancellations, .. } = settings.into();
+        let ShopSettings { fans, buyers, strategy, mix, queries, cancellations, .. } = settings.into();
         Self {
             seed,
             buyers,
+            fans: fans.cloned(),
             shop,
             gate: OnceLock::new(),
             cancelling: Cancelling(RetryPolicy::new(cancellations.attempts, cancellations.back_off)),
@@ -160,6 +164,8 @@ struct Buyer {
     order_count: u32,
     range_compare_count: u32,
     last_purchase: Option<LastPurchase>,
+    /// The fan whose visit is the next operation.
+    next_fan: Option<Fan>,
 }
 
 /// When a buyer's latest confirmed order was written.
@@ -185,6 +191,7 @@ impl Buyer {
             order_count: 0,
             range_compare_count: 0,
             last_purchase: None,
+            next_fan: None,
             shared,
         }
     }
@@ -244,10 +251,14 @@ impl Buyer {
         queries::seat_map(&shared.shop.keys, &mut self.client, event, ticket_type, page_seats).await.is_ok()
     }
 
-    /// Generates an order, buys it with the scenario's strategy, and records its start and its outcome. Returns whether it got a
-    /// response.
+    /// Generates an order and places it. Returns whether it got a response.
     async fn purchase(&mut self, shared: &ShopWorkload, due: Nanos) -> bool {
-        let Some(mut order) = self.next_order(shared, due) else { return false };
+        let Some(order) = self.next_order(shared, due) else { return false };
+        has_response(&self.place(shared, order).await)
+    }
+
+    /// Buys an order with the scenario's strategy, and records its start and its outcome.
+    async fn place(&mut self, shared: &ShopWorkload, mut order: Order) -> OrderOutcome {
         shared.shop.strategy.fit(&mut order);
         let key = order.key;
         let sink = self.client.sink().clone();
@@ -263,7 +274,9 @@ impl Buyer {
                 self.cancellable.add(order);
             }
         }
-        record_order_end(&self.client, key, result).await
+        let outcome = result.outcome.clone();
+        record_order_end(&self.client, key, result).await;
+        outcome
     }
 
     /// The next order of the current crowd, or else an ordinary order. `None` if there is nothing to buy.
@@ -315,10 +328,15 @@ impl Buyer {
     }
 }
 
-/// Records the outcome of an order or a cancellation. Returns false if it was rejected or if its outcome is unknown.
+/// False if the order was rejected or if its outcome is unknown.
+fn has_response(outcome: &OrderOutcome) -> bool {
+    !matches!(outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. })
+}
+
+/// Records the outcome of an order or a cancellation. Returns whether it [has a response](has_response).
 async fn record_order_end(client: &RecordingClient, order: OrderKey, result: PurchaseResult) -> bool {
     let sink = client.sink();
-    let responded = !matches!(result.outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. });
+    let responded = has_response(&result.outcome);
     let closed = OrderClosed {
         order,
         done: sink.now(),
@@ -337,7 +355,14 @@ impl Worker for Buyer {
     }
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
-        Box::pin(self.run_random_operation(due))
+        match self.next_fan.take() {
+            Some(fan) => Box::pin(self.visit(fan, due)),
+            None => Box::pin(self.run_random_operation(due)),
+        }
+    }
+
+    fn assign_fan(&mut self, fan: Fan) {
+        self.next_fan = Some(fan);
     }
 
     fn begin_interval(&mut self, stop: &CancellationToken) {

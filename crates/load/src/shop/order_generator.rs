@@ -1,8 +1,11 @@
 //! Generates the buyers' orders and queries.
 
+use std::ops::RangeInclusive;
+
 use rand::RngExt;
 use rand::distr::weighted::WeightedIndex;
 use rand_chacha::ChaCha8Rng;
+use rustc_hash::FxHashMap;
 use ticketcd_base::settings::types::Popularity as PopularitySettings;
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::queries::Search;
@@ -14,13 +17,15 @@ use crate::choice::{Popularity, random_index};
 #[derive(Clone, Debug)]
 pub struct OrderGenerator {
     pub(super) catalogue: Catalogue,
+    /// The position of each event, by its id.
+    event_positions: FxHashMap<String, usize>,
     event_popularity: Popularity,
     /// The catalogue's own popularity, which replaces the scenario's.
     event_weights: Option<WeightedIndex<f64>>,
     /// Consecutive buyers form a group, which orders for the same users.
     group_size: usize,
     groups: usize,
-    quantity_max: u32,
+    quantities: RangeInclusive<u32>,
     types_max: u32,
 }
 
@@ -36,11 +41,12 @@ impl OrderGenerator {
         let group_size = settings.buyers_per_user.max(1) as usize;
         Self {
             catalogue: catalogue.clone(),
+            event_positions: catalogue.events.iter().map(|event| event.id.clone()).zip(0..).collect(),
             event_popularity: Popularity::new(popularity, catalogue.ordinary_and_scarce().0.len()),
             event_weights: WeightedIndex::new(&catalogue.weights).ok(),
             group_size,
             groups: (settings.buyers.max(1) as usize).div_ceil(group_size),
-            quantity_max: settings.quantity_max.max(1),
+            quantities: settings.quantity_min.max(1)..=settings.quantity_max.max(settings.quantity_min).max(1),
             types_max: settings.types_max.max(1),
         }
     }
@@ -68,11 +74,7 @@ impl OrderGenerator {
     /// Samples an event by popularity, and then some of its ticket types with a quantity for each. Returns the event's id and the pairs
     /// of ticket type and quantity, or `None` if there is nothing to buy.
     pub fn generate_order(&self, rng: &mut ChaCha8Rng) -> Option<(&str, Vec<(String, i64)>)> {
-        let index = match &self.event_weights {
-            Some(weights) => rng.sample(weights),
-            None => self.event_popularity.sample(rng)?,
-        };
-        let event = self.catalogue.events.get(index)?;
+        let event = self.catalogue.events.get(self.sample_event(rng)?)?;
         let mut ticket_types: Vec<&String> = event.kinds.iter().map(|ticket| &ticket.kind).collect();
         let count = (rng.random_range(1..=self.types_max) as usize).min(ticket_types.len());
         // A partial Fisher-Yates shuffle moves `count` distinct, uniformly chosen types to the front.
@@ -80,12 +82,33 @@ impl OrderGenerator {
             let other = rng.random_range(index..ticket_types.len());
             ticket_types.swap(index, other);
         }
-        let with_quantity = |ticket_type: &String| (ticket_type.clone(), i64::from(rng.random_range(1..=self.quantity_max)));
+        let with_quantity = |ticket_type: &String| (ticket_type.clone(), i64::from(rng.random_range(self.quantities.clone())));
         let items: Vec<_> = ticket_types.into_iter().take(count).map(with_quantity).collect();
         if items.is_empty() {
             return None;
         }
         Some((event.id.as_str(), items))
+    }
+
+    /// The position of an event, sampled by popularity.
+    fn sample_event(&self, rng: &mut ChaCha8Rng) -> Option<usize> {
+        match &self.event_weights {
+            Some(weights) => Some(rng.sample(weights)),
+            None => self.event_popularity.sample(rng),
+        }
+    }
+
+    /// Chooses an event and a ticket type that are not among those that were `tried`. It prefers the event that was tried last, and
+    /// otherwise samples one by popularity. Returns `None` if nothing is left to try.
+    pub(super) fn other_choice(&self, tried: &[(String, String)], rng: &mut ChaCha8Rng) -> Option<(String, String)> {
+        let (events, _scarce) = self.catalogue.ordinary_and_scarce();
+        let last_event = &events[*self.event_positions.get(&tried.last()?.0)?];
+        let (before, from_sampled) = events.split_at(self.sample_event(rng)?);
+        [last_event].into_iter().chain(from_sampled).chain(before).find_map(|event| {
+            let choices = event.kinds.iter().map(|ticket| (event.id.clone(), ticket.kind.clone()));
+            let mut untried: Vec<_> = choices.filter(|choice| !tried.contains(choice)).collect();
+            Some(untried.swap_remove(random_index(untried.len(), rng)?))
+        })
     }
 
     /// Samples one of the catalogue's event types. Returns `None` if there are no events.

@@ -13,6 +13,7 @@ use ticketcd_shop::shop::purchase::LISTED_SEATS_MAX;
 use ticketcd_shop::shop::{Shop, StrategyContext};
 
 use super::{Crowds, LastCall, OrderGenerator, PAGE_SEATS, ShopWorkload, Strategy, WatchWorkload};
+use crate::fans::Fans;
 use crate::worker::Pending;
 use crate::workload::{
     ActiveWorkload, Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, SeedError, Space, Started, WorkloadContext,
@@ -33,10 +34,13 @@ const QUERY_PAGE_BYTES: u64 = 256 << 10;
 /// The keys of a scenario's `[load]` table that configure the shop. Unlike the other workloads, the shop has no table of its own.
 #[derive(Clone, Copy)]
 pub struct ShopSettings<'a> {
+    pub fans: Option<&'a Fans>,
+    /// The number of buyers, or of fans.
     pub buyers: u32,
     pub buyers_per_user: u32,
     pub strategy: &'a Strategy,
     pub mix: &'a Mix,
+    pub quantity_min: u32,
     pub quantity_max: u32,
     pub types_max: u32,
     pub queries: &'a Queries,
@@ -68,7 +72,7 @@ impl ShopSettings<'_> {
     /// How many orders of average size buy all tickets.
     fn orders_for_stock(&self, plan: &WorkloadPlan<'_>) -> f64 {
         let SaleSize { tickets, .. } = size_of_sale(plan);
-        tickets / (f64::midpoint(1.0, self.types_max.into()) * f64::midpoint(1.0, self.quantity_max.into()))
+        tickets / (f64::midpoint(1.0, self.types_max.into()) * f64::midpoint(self.quantity_min.into(), self.quantity_max.into()))
     }
 
     /// The most keys for seats that one order creates.

@@ -9,7 +9,9 @@ pub mod queries;
 mod requests;
 
 pub use cancel::{Cancel, Cancelling};
-pub use purchase::{ActiveStrategy, BuyerState, Checkout, PurchaseResult, RetryPolicy, StrategyContext, StrategyError, Supervision};
+pub use purchase::{
+    ActiveStrategy, BuyerState, Checkout, Patience, PurchaseResult, RetryPolicy, StrategyContext, StrategyError, Supervision,
+};
 pub use requests::{created, json, unchanged};
 pub use ticketcd_history::request::{delete, get, put, scan};
 
@@ -37,21 +39,29 @@ pub struct Shop {
 }
 
 impl Shop {
-    /// Buys an order. Nothing is written unless the outcome is `Sold` or `Unknown`.
+    /// Buys an order. Nothing is written unless the outcome is `Sold` or `Unknown`. A fan's order starts over after a temporary failure.
     pub async fn buy(&self, caller: &mut RecordingClient, state: &mut BuyerState, order: &Order) -> PurchaseResult {
-        self.check_out(Checkout::new(self, caller, state, order)).await
+        let mut earlier_attempts = 0;
+        loop {
+            let mut checkout = Checkout::new(self, caller, state, order);
+            let result = self.check_out(&mut checkout).await;
+            if !(checkout.may_start_over(&result.outcome) && checkout.await_retry().await) {
+                return PurchaseResult { attempts: earlier_attempts + result.attempts, ..result };
+            }
+            earlier_attempts += result.attempts;
+        }
     }
 
     /// Buys this seat or none. The order must be for one ticket, and the strategy must sell numbered seats.
     pub async fn buy_seat(&self, caller: &mut RecordingClient, state: &mut BuyerState, order: &Order, seat: u32) -> PurchaseResult {
         let mut checkout = Checkout::new(self, caller, state, order);
         checkout.chosen_seat = Some(seat);
-        self.check_out(checkout).await
+        self.check_out(&mut checkout).await
     }
 
-    async fn check_out(&self, mut checkout: Checkout<'_>) -> PurchaseResult {
-        let sale = self.strategy.buy(&mut checkout).await;
-        PurchaseResult { seats: checkout.seats, ..PurchaseResult::new(sale, checkout.attempts) }
+    async fn check_out(&self, checkout: &mut Checkout<'_>) -> PurchaseResult {
+        let sale = self.strategy.buy(checkout).await;
+        PurchaseResult { seats: std::mem::take(&mut checkout.seats), ..PurchaseResult::new(sale, checkout.attempts) }
     }
 
     /// Moves the stock of `events` to where the strategy sells it from: see [`ActiveStrategy::prepare`].

@@ -119,6 +119,10 @@ impl Browser {
         Ok(())
     }
 
+    pub(super) fn hang_up(&mut self) {
+        self.connection = None;
+    }
+
     /// Whether the server leaves the connection open after the last response. Some close it without saying so.
     pub(super) async fn stays_connected(&self) -> bool {
         sleep(CLOSING_TIME).await;

@@ -109,14 +109,18 @@ impl ActiveStrategy for WebShop {
             }
             let answers = match second_browser {
                 Some(browser) if order.user != self.catalogue.users[self.user_of(number)] => {
-                    self.collect_answers(&mut *browser.lock().await, values).await
+                    self.collect_answers(&mut *browser.lock().await, values, checkout).await
                 }
-                _ => self.collect_answers(&mut buyer, values).await,
+                _ => self.collect_answers(&mut buyer, values, checkout).await,
             };
+            if checkout.is_for_fan() {
+                buyer.sessions.iter_mut().for_each(Session::hang_up);
+            }
             if let Some(race) = &self.limit_race {
                 race.end(order, decisive(&answers).is_some_and(Answer::is_refusal));
             }
             checkout.attempts = answers.iter().filter(|answer| !matches!(answer, Answer::NotSent(_))).count() as u32;
+            checkout.may_hold_tickets = self.reserves && checkout.attempts > 0;
             self.conclude(order, answers).await
         })
     }
@@ -151,7 +155,12 @@ impl WebShop {
     }
 
     /// Each further request goes to the next instance, as it would behind a load balancer.
-    async fn collect_answers(&self, Buyer { sessions, clicks, .. }: &mut Buyer, values: Values<'_>) -> Vec<Answer> {
+    async fn collect_answers(
+        &self,
+        Buyer { sessions, clicks, .. }: &mut Buyer,
+        values: Values<'_>,
+        checkout: &mut Checkout<'_>,
+    ) -> Vec<Answer> {
         let mut answers = match sessions.as_mut_slice() {
             [first, second, ..] if self.form.has_idempotency_key && clicks.random_bool(DOUBLE_CLICK_SHARE) => {
                 let (first, second) = tokio::join!(Box::pin(self.ask(first, values)), Box::pin(self.ask(second, values)));
@@ -162,11 +171,18 @@ impl WebShop {
         while answers.len() < self.ports.len() && answers.iter().all(|answer| matches!(answer, Answer::NotSent(_))) {
             answers.push(self.ask(&mut sessions[answers.len()], values).await);
         }
-        for pause in REPEAT_PAUSES {
-            if !(self.form.has_idempotency_key && matches!(decisive(&answers), Some(Answer::Unknown { .. }))) {
-                break;
+        let mut pauses = REPEAT_PAUSES.into_iter();
+        while self.form.has_idempotency_key && matches!(decisive(&answers), Some(Answer::Unknown { .. })) {
+            if checkout.is_for_fan() {
+                // The checks allow for only so many reservations of one order.
+                let is_at_limit = self.reserves && answers.len() >= REQUESTS_PER_ORDER_MAX.into();
+                if is_at_limit || !checkout.await_retry().await {
+                    break;
+                }
+            } else {
+                let Some(pause) = pauses.next() else { break };
+                sleep(pause).await;
             }
-            sleep(pause).await;
             let next = answers.len() % sessions.len();
             answers.push(self.ask(&mut sessions[next], values).await);
         }

@@ -71,7 +71,7 @@ impl WebShop {
         let Some(open) = call.unanswered.iter().find(|open| left_of(open.offer) >= open.quantity) else { return };
         let reason = format!(
             "The shop called tickets of ‘{}’ sold out although {} are left, and no order for them after the load got a clear response. See \
-             its logs under instances/. If it has a limit per user, use more buyers.",
+             its logs under instances/. If it has a limit per user, use --fans, so that each order comes from a new user.",
             self.events[open.event].name,
             left_of(open.offer)
         );

@@ -52,6 +52,10 @@ const PATIENT: Limits = Limits { time: Duration::from_secs(15), response_bytes: 
 /// How long a shop may take to show a change in its stock or in its list.
 const LAG_MAX: Duration = Duration::from_secs(3);
 
+/// The first users place the trial order and race the limit per user. A fan must not share a user with them, because the shop could then
+/// refuse the fan for their purchases.
+pub const USERS_BEFORE_FANS: u32 = 3;
+
 #[derive(Debug)]
 pub struct WebShop {
     api: Api,
@@ -69,6 +73,10 @@ pub struct WebShop {
     users: Vec<Vec<Named>>,
     environment: Vec<Named>,
     buyers: Vec<Mutex<Buyer>>,
+    /// The position of the first buyer's user.
+    first_user: usize,
+    /// Whether the shop takes tickets from the stock before it records their sale.
+    reserves: bool,
     claims: Claims,
     /// Present if the shop has a limit per user.
     limit_race: Option<LimitRace>,
@@ -114,7 +122,7 @@ impl WebShop {
 
     /// The position of the user that this buyer logs in as.
     fn user_of(&self, buyer: usize) -> usize {
-        buyer % self.users.len()
+        (self.first_user + buyer) % self.users.len()
     }
 
     fn offer(&self, event: usize, kind: &str) -> Option<OfferIndex> {

@@ -20,7 +20,7 @@ use super::service::Service;
 use super::session::{Mismatch, Session, Visitor};
 use super::setup::Setup;
 use super::template::{Line, OF_EVENT, Values, as_text, named};
-use super::{OnSale, PATIENT, WebShop};
+use super::{OnSale, PATIENT, USERS_BEFORE_FANS, WebShop};
 use crate::shop::claims::Claims;
 
 /// Thousands of buyers may receive a response at once.
@@ -35,6 +35,10 @@ pub struct Opening<'a> {
     pub instances: Vec<(u16, Arc<AtomicU32>)>,
     pub start_timeout: Duration,
     pub buyers: u32,
+    /// Whether the buyers are fans, who each visit the shop once.
+    pub has_fans: bool,
+    /// Whether the shop takes tickets from the stock before it records their sale.
+    pub reserves: bool,
     /// How long a buyer waits for a response.
     pub timeout: Duration,
     pub seed: u64,
@@ -57,6 +61,8 @@ impl WebShop {
         shop.create_events().await?;
         let reuses_connection = shop.try_description().await?;
         shop.race_limit().await?;
+        // A crowd's idle connections would use up the shop's file descriptors or threads.
+        let reuses_connection = reuses_connection && !opening.has_fans;
         let limits = Limits { time: opening.timeout, response_bytes: RESPONSE_BYTES_MAX, reuses_connection };
         // A shop may allow a user only one session, which must then belong to the user's own buyer.
         let second_browsers = shop.second_browsers.values().collect_vec();
@@ -67,13 +73,15 @@ impl WebShop {
 
     fn new(Setup { api, catalogue, names, users, environment }: Setup, opening: &Opening<'_>) -> Self {
         let (ports, processes): (Vec<_>, _) = opening.instances.iter().cloned().unzip();
+        let first_user = if opening.has_fans { USERS_BEFORE_FANS as usize } else { 0 };
         let browser = |number: usize, first_instance: usize| {
-            let user = Visitor::User(number % users.len());
+            let user = Visitor::User((first_user + number) % users.len());
             let sessions = (first_instance..).take(ports.len().max(2)).map(|turn| Session::new(user, turn % ports.len(), PATIENT));
             Mutex::new(Buyer { sessions: sessions.collect(), clicks: stream(opening.seed, "clicks", number as u32), last_sequence: 0 })
         };
         // A second browser begins at the next instance, which a lock within one process does not cover.
-        let raced_users = LimitRace::users(if api.limit_per_user.is_some() { users.len() } else { 0 });
+        // Fans place only their own orders, so their limit is raced only before the load.
+        let raced_users = LimitRace::users(if api.limit_per_user.is_some() && !opening.has_fans { users.len() } else { 0 });
         let second_browsers = raced_users.map(|user| (catalogue.users[user].clone(), browser(user, user + 1))).collect();
         let (mut events, mut unsold) = (Vec::new(), Vec::new());
         for (event, name) in catalogue.events.iter().zip(names) {
@@ -88,6 +96,8 @@ impl WebShop {
             service: Service::new(ports.len()),
             aliases: Default::default(),
             buyers: (0..opening.buyers as usize).map(|number| browser(number, number)).collect(),
+            first_user,
+            reserves: opening.reserves,
             claims: Claims::new(catalogue.offers().map(|offer| offer.ticket.total)),
             limit_race: api.limit_per_user.map(LimitRace::new),
             second_browsers,

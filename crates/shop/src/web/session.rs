@@ -62,6 +62,13 @@ impl Session {
 
     pub(super) fn limit(&mut self, limits: Limits) {
         self.limits = limits;
+        if !limits.reuses_connection {
+            self.browser.hang_up();
+        }
+    }
+
+    pub(super) fn hang_up(&mut self) {
+        self.browser.hang_up();
     }
 
     pub(super) async fn connect(&mut self, shop: &WebShop) -> Result<(), NoResponse> {

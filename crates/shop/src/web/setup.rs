@@ -39,11 +39,13 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// Only the first `users` of the dataset are registered at the shop.
+    ///
     /// # Errors
     /// When an environment variable is missing, or a request could not say which tickets it means.
-    pub fn new(api: &Api, dataset: &Dataset, keys: &Keyspace, buyers: u32) -> Result<Self, Unsuitable> {
+    pub fn new(api: &Api, dataset: &Dataset, keys: &Keyspace, users: u32) -> Result<Self, Unsuitable> {
         let stored: FxHashMap<&Blob, &Blob> = dataset.entries.iter().map(|entry| (&entry.key, &entry.value)).collect();
-        let users = (1..=buyers).zip(&dataset.catalogue.users).map(|(number, name)| {
+        let users = (1..=users).zip(&dataset.catalogue.users).map(|(number, name)| {
             let password = record::<User>(&stored, &keys.user(name)).map(|user| user.password);
             named(OF_USER, [name.as_str().into(), number.into(), password.into()])
         });

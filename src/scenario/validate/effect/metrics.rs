@@ -44,6 +44,7 @@ fn lack(scenario: &Scenario, sender: Sender, metric: Metric) -> Option<String> {
         },
         Metric::PurchasesPerSecond => (confirms, "no buyer gets a purchase confirmed"),
         Metric::ConflictShare => (has(Purpose::Purchase) && sender != Sender::WebShop, "no buyer can give up after a conflict"),
+        Metric::ShedShare if load.fans.is_some() => (false, "fans are never shed"),
         Metric::ShedShare => (sender != Sender::Program, "your program decides itself when it sends a request"),
         Metric::KeysPerSecond => {
             (matches!(workload, Some(Workload::Kv(kv)) if kv.keys_per_txn().is_some()), "it needs the workload `kv` with transactions")

@@ -17,8 +17,9 @@ use ticketcd_testbed::fault::Aim;
 use toml::Value;
 
 pub(in crate::scenario) use self::metrics::measurable;
-use self::needs::Need;
+use self::needs::{BUYERS, Need};
 use self::table::ROWS;
+use crate::scenario::fans::KEYS_OF_BUYERS;
 use crate::scenario::implied::value_at;
 use crate::scenario::types::{Inject, ScheduledFault, Strategy, Workload};
 use crate::scenario::{HUNT_PREFIX, Override, Scenario, ScenarioError, Source, describe_problem, overrides};
@@ -116,6 +117,11 @@ impl<'a> Settings<'a> {
     }
 
     fn first_ignored(&self, scenario: &Scenario, sender: Sender) -> Option<Problem> {
+        if let Some(key) =
+            KEYS_OF_BUYERS.into_iter().find(|key| self.lacks(key, &BUYERS, |scenario| (BUYERS.holds)(scenario, sender), scenario))
+        {
+            return Some(no_effect(key, BUYERS.lack, BUYERS.remedy));
+        }
         let background = with_background_load(scenario);
         for (key, row) in ROWS.iter().flat_map(|row| row.keys.iter().map(move |key| (key.trim_end_matches(".*"), row))) {
             if !row.readers.contains(&sender) && self.is_set(key) && (self.is_typed(key) || self.is_in_own_file(key)) {

@@ -1,6 +1,7 @@
 //! What the rest of a scenario must be like for a key to have an effect.
 
 use ticketcd_base::settings::limits::HEARTBEATS_PER_ELECTION;
+use ticketcd_base::settings::units::Span;
 use ticketcd_shop::web::Api;
 
 use super::Sender;
@@ -159,6 +160,27 @@ pub(super) static HELD_PURCHASES: Need = Need {
     keys: &["load.drivers", "fault"],
     lack: "purchases are held back only for a fault with `when.event.sold`, and never by drivers",
     remedy: "give a fault a share of the sale and run without drivers, or remove this setting",
+};
+
+pub(super) static BUYERS: Need = Need {
+    holds: |scenario, _| scenario.load.fans.is_none(),
+    keys: &[],
+    lack: "it is for buyers, and this sale has fans, who arrive on their own schedule and order once each",
+    remedy: "remove it, or remove the fans",
+};
+
+pub(super) static SPREAD_ARRIVALS: Need = Need {
+    holds: |scenario, _| scenario.load.fans.as_ref().is_none_or(|fans| fans.over != Some(Span::default())),
+    keys: &["load.fans.over"],
+    lack: "the fans all come at once",
+    remedy: "spread them over some time with --over, or remove this setting",
+};
+
+pub(super) static CHOICE: Need = Need {
+    holds: |Scenario { dataset, .. }, _| dataset.listing().map_or(dataset.all_types() > 1, |listing| listing.ticket_types().count() > 1),
+    keys: &["dataset.events", "dataset.ticket_types", "dataset.catalogue"],
+    lack: "only one ticket type is on sale",
+    remedy: "sell more events or ticket types, or remove this setting",
 };
 
 pub(super) static QUANTITIES: Need = Need {

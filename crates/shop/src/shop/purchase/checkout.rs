@@ -16,7 +16,9 @@ use ticketcd_history::{Blob, OrderKey, Revision};
 use ticketcd_model::Cents;
 use tokio_util::sync::CancellationToken;
 
+use super::patience::Patience;
 use super::refusal::refused;
+use super::resend::settle;
 use super::session::Session;
 use super::stock::{Stock, fetch, reads, reads_with_parts};
 use crate::shop::{Order, Shop};
@@ -63,6 +65,10 @@ pub struct Checkout<'a> {
     pub(in crate::shop) chosen_seat: Option<u32>,
     /// How many write transactions have been sent for the order.
     pub attempts: u32,
+    /// Whether a step of the order may have taken tickets, even if the order fails later.
+    pub(crate) may_hold_tickets: bool,
+    /// Whether one of a purchase script's requests has failed.
+    pub(super) has_failed_request: bool,
     /// The seats for the receipt, once they are sold.
     pub seats: Vec<(Blob, u32)>,
     /// The keys of the seats that the order's next transactions claim.
@@ -99,6 +105,8 @@ impl<'a> Checkout<'a> {
             order,
             chosen_seat: None,
             attempts: 0,
+            may_hold_tickets: false,
+            has_failed_request: false,
             seats: Vec::new(),
             claimed: Vec::new(),
             reads_parts: false,
@@ -163,9 +171,10 @@ impl<'a> Checkout<'a> {
         Err(OrderOutcome::Conflict)
     }
 
-    /// Whether the order has an attempt left. After Ctrl-C, it gets no second one.
+    /// Whether the order has an attempt left. After Ctrl-C, or once its fan has left, it gets no second one.
     pub(super) fn may_try(&self, attempts_max: u32) -> bool {
-        self.attempts < attempts_max && (self.attempts == 0 || !self.caller.sink().interrupted().is_cancelled())
+        let is_abandoned = || self.caller.sink().interrupted().is_cancelled() || self.cache.has_left();
+        self.attempts < attempts_max && (self.attempts == 0 || !is_abandoned())
     }
 
     /// Pauses if the last conflicts show an overload, and returns whether it did. The cached stock is dropped, since it will be stale.
@@ -192,6 +201,18 @@ impl<'a> Checkout<'a> {
         responded
     }
 
+    /// Like [`Self::send`], but resends the transaction if its response is lost and `resends` is set. A fan always resends. That is safe
+    /// only if the transaction compares the user's purchases, and reads the stock when a compare fails.
+    pub(super) async fn send_purchase(&mut self, txn: Txn, resends: bool) -> Result<TxnOutcome, OrderOutcome> {
+        if !resends && !self.is_for_fan() {
+            return self.send(txn).await;
+        }
+        match self.send(txn.clone()).await {
+            Err(OrderOutcome::Unknown) => settle(self, &txn).await.ok_or(OrderOutcome::Unknown),
+            responded => responded,
+        }
+    }
+
     /// Sends a transaction that may write the order, once the sale gate admits it.
     pub(super) async fn transact(&mut self, txn: Txn) -> CallOutcome {
         self.attempts += 1;
@@ -205,6 +226,7 @@ impl<'a> Checkout<'a> {
         let began = Instant::now();
         let outcome = self.caller.call(Purpose::Purchase, &[self.order.key], Request::Txn(txn)).await;
         self.last_round_trip = began.elapsed();
+        self.may_hold_tickets |= matches!(&outcome, CallOutcome::Ok(response) if response.wrote());
         if let Some(admitted) = admitted {
             admitted.end(&outcome);
         }
@@ -264,6 +286,8 @@ pub struct BuyerState {
     buyers: u32,
     /// Cancelled when the load ends, which cuts the buyer's back-off short.
     pub load_over: CancellationToken,
+    /// Present while the orders are a fan's.
+    pub patience: Option<Patience>,
 }
 
 impl BuyerState {
@@ -279,7 +303,13 @@ impl BuyerState {
             gate: None,
             buyers: 1,
             load_over: CancellationToken::new(),
+            patience: None,
         }
+    }
+
+    /// Whether the current fan has left.
+    pub fn has_left(&self) -> bool {
+        self.patience.as_ref().is_some_and(Patience::has_run_out)
     }
 
     /// Makes this buyer one of `buyers` in a sale, and sends its purchases through `gate`.

@@ -27,11 +27,8 @@ use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use ticketcd_base::settings::units::Span;
 use ticketcd_history::annotation::OrderOutcome;
-use ticketcd_history::request::Txn;
 
 use super::checkout::{Checkout, RetryPolicy, TxnOutcome};
-use super::resend::{find_entry, resend};
-use super::stock::Stock;
 use super::strategy::{ActiveStrategy, Buying, Retry, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
 
@@ -47,7 +44,7 @@ pub struct OptimisticSettings {
     /// Pause before each write, which stands for the work that a shop does after it has read the stock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause: Option<Span>,
-    /// What to do when a purchase gets no response.
+    /// What to do when a purchase gets no response. Fans treat `never` as `same-guard`.
     pub retry: Retry,
     /// Consistency of the stock reads.
     pub read: ReadMode,
@@ -102,13 +99,10 @@ impl ActiveStrategy for OptimisticSettings {
                     {
                         tokio::time::sleep(pause).await;
                     }
-                    let copy = if self.retry == Retry::SameCompare { Some(write.txn.clone()) } else { None };
-                    let mut responded = checkout.send(write.txn).await;
-                    if let Some(copy) = copy
-                        && responded == Err(OrderOutcome::Unknown)
-                    {
-                        responded = settle(checkout, &copy).await.ok_or(OrderOutcome::Unknown);
-                    }
+                    let responded = match self.retry {
+                        Retry::Blind => checkout.send(write.txn).await,
+                        retry => checkout.send_purchase(write.txn, retry == Retry::SameCompare).await,
+                    };
                     match responded {
                         Ok(TxnOutcome::Applied(revision)) => return Ok(checkout.sold(revision, write.after, write.paid)),
                         Ok(TxnOutcome::Conflict(responses)) => checkout.learn(&responses)?,
@@ -119,21 +113,5 @@ impl ActiveStrategy for OptimisticSettings {
             };
             buying.await.map_err(|outcome| if is_blind { OrderOutcome::Unknown } else { outcome })
         })
-    }
-}
-
-/// Finds out what happened to a purchase whose response was lost (`retry = "same-guard"`). Returns `None` if the outcome stays unknown.
-///
-/// If the resent transaction's compares fail and the order is not among the user's purchases, then no copy was applied. No copy can be
-/// applied later either, because a key never returns to an earlier revision. The outcome is therefore an ordinary conflict.
-async fn settle(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
-    let responses = match resend(checkout, txn).await? {
-        TxnOutcome::Conflict(responses) => responses,
-        applied => return Some(applied),
-    };
-    let purchases = Stock::parse(&checkout.shop.keys, &responses).ok()?.purchases;
-    match find_entry(checkout, &purchases).await.ok()? {
-        Some(entry) => Some(TxnOutcome::Applied(entry.revision)),
-        None => Some(TxnOutcome::Conflict(responses)),
     }
 }

@@ -90,7 +90,7 @@ impl ActiveStrategy for QuotedSettings {
             loop {
                 let write = checkout.next_attempt(retries, &mut work_out).await?;
                 // That the revision is compacted leaves the outcome unknown: see above.
-                match checkout.send(write.txn).await? {
+                match checkout.send_purchase(write.txn, false).await? {
                     TxnOutcome::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
                     TxnOutcome::Conflict(responses) => checkout.learn(&responses)?,
                 }

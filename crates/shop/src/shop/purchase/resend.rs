@@ -16,10 +16,10 @@ use ticketcd_model::records::{Purchase, parse_purchases};
 use tokio::time::{sleep, timeout};
 
 use super::checkout::{Checkout, TxnOutcome};
-use super::stock::{Seen, raw};
+use super::stock::{Seen, Stock, raw};
 use crate::shop::get;
 
-/// How often a transaction is resent at most.
+/// How often a buyer resends a transaction at most. A fan goes by its patience instead.
 const COPIES_MAX: u32 = 4;
 /// The minimum time between a transaction and its first copy. Each later copy waits this much longer than the previous one. The round trip
 /// counts towards the pause: a member that is down fails requests at once, but a buyer whose request timed out has waited long enough.
@@ -29,6 +29,9 @@ const LOOKS_MAX: usize = 64;
 
 /// Sends copies of a transaction until etcd responds to one, and backs off if etcd is overloaded. `None` if it doesn't respond.
 pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
+    if checkout.is_for_fan() {
+        return resend_for_fan(checkout, txn).await;
+    }
     for copy in 1..=COPIES_MAX {
         let back_off = checkout.cache.overload_pause(checkout.caller);
         let pause = (PAUSE * copy).saturating_sub(checkout.last_round_trip);
@@ -53,6 +56,31 @@ pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<Txn
         }
     }
     None
+}
+
+async fn resend_for_fan(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
+    while checkout.await_retry().await {
+        if let Ok(outcome) = checkout.send(txn.clone()).await {
+            return Some(outcome);
+        }
+    }
+    None
+}
+
+/// Finds out what happened to a purchase whose response was lost. Returns `None` if the outcome stays unknown.
+///
+/// If the resent transaction's compares fail and the order is not among the user's purchases, then no copy was applied. No copy can be
+/// applied later either, because a key never returns to an earlier revision. The outcome is therefore an ordinary conflict.
+pub(super) async fn settle(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
+    let responses = match resend(checkout, txn).await? {
+        TxnOutcome::Conflict(responses) => responses,
+        applied => return Some(applied),
+    };
+    let purchases = Stock::parse(&checkout.shop.keys, &responses).ok()?.purchases;
+    match find_entry(checkout, &purchases).await.ok()? {
+        Some(entry) => Some(TxnOutcome::Applied(entry.revision)),
+        None => Some(TxnOutcome::Conflict(responses)),
+    }
 }
 
 /// Backs off, unless the gate gathers the buyers for a fault. Only a buyer whose request has timed out comes back early, so it still sends

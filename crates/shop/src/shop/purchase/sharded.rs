@@ -128,7 +128,7 @@ impl ActiveStrategy for ShardedSettings {
                     Some(write) => write,
                     None => checkout.next_attempt(retries, |stock| work_out(shop, stock, order, home, true)).await?,
                 };
-                match checkout.send(write.txn).await? {
+                match checkout.send_purchase(write.txn, false).await? {
                     TxnOutcome::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
                     TxnOutcome::Conflict(responses) => checkout.learn(&responses)?,
                 }

@@ -242,6 +242,7 @@ impl Command {
                 ScriptMessage::Conflict(_) => break Err(OrderOutcome::Conflict),
                 ScriptMessage::Unknown(_) => break Err(OrderOutcome::Unknown),
             };
+            checkout.has_failed_request |= !matches!(outcome, CallOutcome::Ok(_));
             script.send(&reply(&outcome), deadline).await?;
         };
         self.idle.lock().push(script);
@@ -271,6 +272,8 @@ impl Command {
                 sent.written = sent.written.or(charged.map(|paid| Receipt { revision, paid }));
             }
             CallOutcome::Unknown { ref code, ref message } => {
+                // The write may have been a reservation.
+                checkout.may_hold_tickets = true;
                 sent.may_be_written |= offered.is_some();
                 sent.unanswered.push(error_text(code, message));
             }
