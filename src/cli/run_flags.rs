@@ -268,7 +268,8 @@ impl RunFlags {
         let mut overrides =
             [self.external.overrides()?, self.presets.clone(), set, self.backend.overrides(), self.kubernetes.overrides()].concat();
         overrides.extend(variation.overrides());
-        overrides.extend(strategy.map(|strategy| Override::new("load.strategy", strategy).typed_as(format!("--strategy {strategy}"))));
+        let strategy = strategy.map(|strategy| Override::new("load.strategy", strategy).typed_as(format!("--strategy {strategy}")));
+        overrides.extend(if self.strategy.len() > 1 { strategy.map(Override::varied) } else { strategy });
         overrides.extend(etcd.map(etcd_override));
         let mut left_out = Vec::new();
         let mut protocol = None;

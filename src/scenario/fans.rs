@@ -109,8 +109,7 @@ impl Scenario {
         let count = fans.count.unwrap_or_else(|| self.fans_to_sell_out());
         // The variants of a matrix must all get the same crowd.
         let varies_strategy = overrides.iter().any(|flag| flag.is_varied() && flag.states("load.strategy"));
-        let longest = if has_time_limit { self.load.duration.0 / 2 } else { SPAN_MAX };
-        let over = fans.over.unwrap_or_else(|| Span(self.time_for_fans(count, varies_strategy).min(longest)));
+        let over = fans.over.unwrap_or_else(|| Span(self.time_for_fans(count, varies_strategy)));
         if !has_time_limit {
             self.load.duration = Span(over.0.saturating_add(fans.patience.0).min(SPAN_MAX));
         }
@@ -144,9 +143,10 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
         let problem = Problem::new("load.fans.over", format!("at most {} fans can arrive within a second", count(BUYERS_MAX.into())));
         return Err(problem.help(format!("use --over {seconds}s or longer, or fewer fans")));
     }
-    if load.duration <= over {
-        let problem = Problem::new("load.duration", format!("the load would end before the last fan arrives, which takes {over}"));
-        return Err(problem.help("remove the duration, because the load ends by itself when the last fan has left"));
+    let last_leaves = Span(over.0.saturating_add(fans.patience.0));
+    if load.duration < last_leaves {
+        let problem = Problem::new("load.duration", format!("the load could end before the last fan leaves, which can take {last_leaves}"));
+        return Err(problem.help("remove the duration, because a crowd ends by itself; or use --buyers for a load of a fixed length"));
     }
     if scenario.dataset.users < scenario.users_needed() {
         let needed = count(scenario.users_needed().into());

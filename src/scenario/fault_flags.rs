@@ -10,6 +10,7 @@ use ticketcd_base::settings::problem::Problem;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::{Share, Span, Target};
 use ticketcd_base::terminal::announce_once;
+use ticketcd_load::fans::Fans;
 use toml::{Table, Value};
 
 use super::fault_phrase::{Fault, KILL, PARTITION, PAUSE, Phrase, Start};
@@ -17,6 +18,8 @@ use super::{Override, Scenario, ScenarioError, Source, implied, overrides};
 
 /// The pause between faults that follow each other, in a load that ends with its faults.
 const GAP: Span = Span::seconds(1);
+/// A default crowd takes at least this long to arrive for each fault that is spread over that time.
+const ARRIVALS_PER_FAULT: Duration = Duration::from_secs(6);
 /// Shares are spread in hundredths of a percent, so that they stay readable.
 const WHOLE: u64 = 10_000;
 
@@ -60,9 +63,11 @@ pub(super) fn expand(source: &Source, name_or_path: &str, overrides: &[Override]
     let needs_timeline = parsed.iter().any(|fault| fault.as_ref().is_none_or(|fault| fault.start.is_none()));
     let timeline = if rest.load.fans.is_some() {
         let sells_out = rest.clone().with_catalogue_read(name_or_path, &others)?.sells_out_early();
-        // Faults that go by the clock must come while fans still arrive.
+        // Faults that go by the clock must come while fans still arrive. Without a pace of its own, the crowd slows down for them.
+        let chosen = rest.load.fans.as_ref().and_then(|fans| fans.over);
         rest.prepare_fans(source, name_or_path, &others);
-        rest.load.duration = rest.load.fans.as_ref().and_then(|fans| fans.over).unwrap_or(rest.load.duration);
+        let needed = rest.load.fans.as_ref().map(Fans::over).unwrap_or_default().max(ARRIVALS_PER_FAULT * phrases.len() as u32);
+        rest.load.duration = chosen.unwrap_or(Span(needed));
         if sells_out { Timeline::Sale } else { Timeline::Clock }
     } else if rest.load.ends_sold_out {
         Timeline::Sale

@@ -255,11 +255,14 @@ impl Scenario {
             ));
         }
         let last_served = fans.over().as_secs_f64().max(f64::from(fans.count()) / self.sales_rate());
-        let (number, fault) = (1..).zip(&plan.faults).find(|(_, fault)| fault.due.as_secs_f64() > last_served && fault.when.is_none())?;
+        let timed =
+            (1..).zip(&plan.faults).filter(|(_, fault)| fault.when.is_none()).map(|(number, fault)| (format!("fault {number}"), fault.due));
+        let random = self.random_faults.iter().map(|random| ("the first random fault".to_owned(), random.from.0));
+        let (fault, due) = timed.chain(random).find(|(_, due)| due.as_secs_f64() > last_served)?;
         Some(format!(
-            "The last fan will probably have left before fault {number} at {}. Spread the fans over a longer time (--over), or give the \
-             fault a share of the sale, as in --fault 'kill leader at 50%'.",
-            time(fault.due)
+            "The last fan will probably have left before {fault} at {}. Spread the fans over a longer time (--over), or give the fault a \
+             share of the sale, as in --fault 'kill leader at 50%'.",
+            time(due)
         ))
     }
 

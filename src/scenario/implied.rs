@@ -4,6 +4,7 @@
 use ticketcd_base::terminal::announce_once;
 use toml::{Table, Value};
 
+use super::fans::KEYS_OF_BUYERS;
 use super::{Override, Scenario, Source};
 
 /// The keys that flags may change in passing, because the flags would otherwise not do what they say.
@@ -54,7 +55,8 @@ pub(super) fn announce_side_effects(source: &Source, original: &Scenario, change
     }
     let before = original.to_table();
     let after = changed.to_table();
-    for key in SIDE_EFFECTS {
+    let of_buyers = KEYS_OF_BUYERS.into_iter().filter(|_| changed.load.fans.is_some());
+    for key in SIDE_EFFECTS.into_iter().chain(of_buyers) {
         // A crowd's defaults are filled in, which is no change to what the file says.
         let is_filled_in = key == "load.fans" && changed.load.fans.is_some();
         let is_changed = value_at(&before, key) != value_at(&after, key) && !is_filled_in && !overrides.iter().any(|flag| flag.states(key));

@@ -25,6 +25,7 @@ fn the_default_crowd_follows_the_stock_the_strategy_and_the_faults() {
     ] {
         assert_eq!(crowd(&format!("run sale {flags}")), (json!(count), json!(over)), "{flags}");
     }
+    dry_run("run sale --strategy seats,optimistic").expect_code(0).expect_unwrapped("1,000 fans within 20 s");
     assert_eq!(scenario("run sale --fans 5000")["dataset"]["users"], 5_000);
 }
 
@@ -55,7 +56,7 @@ fn a_crowd_that_cannot_work_is_refused_with_the_reason() {
         ("run sale --fans 100 --buyers 7", "--buyers 7: `load.buyers`: this setting would have no effect"),
         ("run sale --over 5s --rate 7", "it is for buyers"),
         ("run sale --fans 200000 --over 0s", "use --over 2s or longer"),
-        ("run sale --over 10s --duration 5s", "would end before the last fan arrives"),
+        ("run sale --over 10s --duration 15s", "could end before the last fan leaves"),
         ("run sale --fans 100 --set dataset.users=10", "needs 100 users"),
         ("run sale --set load.fans.other_choices=1", "only one ticket type is on sale"),
         ("run sale --set load.quantity_min=3", "raise load.quantity_max too"),

@@ -53,13 +53,21 @@ pub enum Shape {
     Rush,
 }
 
-/// One fan, as a worker gets to know it.
+/// One fan of a crowd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fan {
     /// Its place in the order of arrival. That decides what it wants, so that drivers don't change the crowd.
     pub place: u32,
     /// The number under which its orders are recorded. Each process has a range of these.
     pub number: u32,
+}
+
+/// What a worker is to do for a fan.
+#[derive(Clone, Copy, Debug)]
+pub struct Visit {
+    pub fan: Fan,
+    /// Whether an existing cluster had no room for the order before the fan left. The order is then recorded, but not sent.
+    pub is_held_back: bool,
 }
 
 impl Fans {

@@ -14,7 +14,7 @@ use ticketcd_history::request::Request;
 use ticketcd_history::{Blob, Nanos};
 use tokio_util::sync::CancellationToken;
 
-use super::fans::Fan;
+use super::fans::Visit;
 
 /// A boxed future, which lets a trait object have asynchronous methods.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -35,8 +35,8 @@ pub trait Worker: Send + Sync {
     /// rejected or if its outcome is unknown.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool>;
 
-    /// Makes the next operation this fan's visit. Only the shop has fans.
-    fn assign_fan(&mut self, _fan: Fan) {}
+    /// Makes the next operation a fan's visit. Only the shop has fans.
+    fn assign_fan(&mut self, _visit: Visit) {}
 
     /// Tells the worker what will end the next interval of the load, in case it pauses within an operation.
     fn begin_interval(&mut self, _stop: &CancellationToken) {}

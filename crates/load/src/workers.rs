@@ -23,11 +23,11 @@ use ticketcd_client::space::Reservation;
 use ticketcd_history::event::{Connecting, Event, ShedOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::arrivals::Arrivals;
-use super::fans::{Fan, Fans};
+use super::fans::{Fan, Fans, Visit};
 use super::generator::{Counts, Interval, LoadGenerator, ShedQueue};
 use super::settings::Load as LoadSettings;
 use super::share::Share;
@@ -320,7 +320,7 @@ impl Workers {
             });
             worker.worker.client().move_to(self.member_of(fan.place));
             self.counters.lock().offered += 1;
-            busy.spawn(worker.serve(fan, arrival, self.throttle.clone(), stop.clone()));
+            busy.spawn(worker.serve(fan, arrival, fans.patience.0, self.throttle.clone(), stop.clone()));
             // Thousands of fans may be due at once, and the first of them should not wait until the last has a worker.
             tokio::task::coop::consume_budget().await;
         }
@@ -431,15 +431,20 @@ impl CountedWorker {
     }
 
     /// Serves a fan. Only the protection of an existing cluster can make the fan wait, and the run reports that.
-    async fn serve(mut self, fan: Fan, arrival: Nanos, throttle: Option<Arc<Throttle>>, stop: CancellationToken) -> Self {
+    async fn serve(
+        mut self,
+        fan: Fan,
+        arrival: Nanos,
+        patience: Duration,
+        throttle: Option<Arc<Throttle>>,
+        stop: CancellationToken,
+    ) -> Self {
         let mut reservation = None;
-        if let Some(throttle) = throttle {
-            reservation = stop.run_until_cancelled(throttle.await_operation()).await;
-            if reservation.is_none() {
-                return self;
-            }
+        if let Some(throttle) = &throttle {
+            let leaves_at = self.worker.client().sink().instant(arrival) + patience;
+            reservation = stop.run_until_cancelled(timeout_at(leaves_at.into(), throttle.await_operation())).await.and_then(Result::ok);
         }
-        self.worker.assign_fan(fan);
+        self.worker.assign_fan(Visit { fan, is_held_back: throttle.is_some() && reservation.is_none() });
         self.operate(arrival, reservation).await;
         self
     }

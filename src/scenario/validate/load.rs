@@ -87,7 +87,11 @@ fn placement(load: &Load, backend: Backend) -> Checked {
         if u32::from(drivers) > load.clients() {
             let problem =
                 Problem::new("load.drivers", format!("{drivers} drivers cannot share only {}", counted(load.clients().into(), "client")));
-            return Err(problem.help("use fewer drivers, or raise load.buyers"));
+            return Err(problem.help(if load.fans.is_some() {
+                "use fewer drivers, or more fans"
+            } else {
+                "use fewer drivers, or raise load.buyers"
+            }));
         }
     }
     if matches!(load.strategy, Strategy::Command(_))

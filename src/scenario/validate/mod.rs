@@ -28,9 +28,9 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     rounds(scenario)?;
     scenario.canary.as_ref().map_or(Ok(()), objectives::canary)?;
     scenario.cluster.check()?;
-    super::fans::check(scenario)?;
     load::workload(scenario)?;
     dataset(&scenario.dataset)?;
+    super::fans::check(scenario)?;
     load::load(scenario)?;
     background::background(scenario)?;
     load::total(scenario)?;

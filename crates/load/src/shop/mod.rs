@@ -38,7 +38,7 @@ pub use watch_workload::WatchWorkload;
 
 use self::crowds::{CrowdOrder, Crowds};
 use super::choice::{Weights, random_index};
-use super::fans::{Fan, Fans};
+use super::fans::{Fans, Visit};
 use super::worker::{Pending, Worker, call_etcd, record_operation_end};
 use super::workload::{ActiveWorkload, Opening, SeedError};
 
@@ -164,8 +164,8 @@ struct Buyer {
     order_count: u32,
     range_compare_count: u32,
     last_purchase: Option<LastPurchase>,
-    /// The fan whose visit is the next operation.
-    next_fan: Option<Fan>,
+    /// Present if the next operation is a fan's visit.
+    next_visit: Option<Visit>,
 }
 
 /// When a buyer's latest confirmed order was written.
@@ -191,7 +191,7 @@ impl Buyer {
             order_count: 0,
             range_compare_count: 0,
             last_purchase: None,
-            next_fan: None,
+            next_visit: None,
             shared,
         }
     }
@@ -355,14 +355,14 @@ impl Worker for Buyer {
     }
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
-        match self.next_fan.take() {
-            Some(fan) => Box::pin(self.visit(fan, due)),
+        match self.next_visit.take() {
+            Some(visit) => Box::pin(self.visit(visit, due)),
             None => Box::pin(self.run_random_operation(due)),
         }
     }
 
-    fn assign_fan(&mut self, fan: Fan) {
-        self.next_fan = Some(fan);
+    fn assign_fan(&mut self, visit: Visit) {
+        self.next_visit = Some(visit);
     }
 
     fn begin_interval(&mut self, stop: &CancellationToken) {

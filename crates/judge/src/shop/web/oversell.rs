@@ -232,8 +232,10 @@ impl Oversell {
                 format!("No rule in shop.buy.sold_out ever matched, although {too_late} orders came after a sell-out. Check those rules.")
             }
             () if !has_sold_out && unsold > REFUSALS_PER_SALE_MAX * sold => {
-                let remedy = if sale.shop.limit_per_user.is_some() {
-                    "Each buyer is one user, so use more buyers and at least as many users, or less stock"
+                let remedy = if end.info.crowd.is_some() {
+                    "Spread the fans over a longer time (--over), or lift the shop's limits"
+                } else if sale.shop.limit_per_user.is_some() {
+                    "Each buyer is one user, and soon reaches the limit. Use --fans instead, so that every order comes from a new user"
                 } else {
                     "Use fewer buyers, or lift its limits"
                 };

@@ -120,7 +120,7 @@ pub(super) struct Locking {
 impl ActiveStrategy for Locking {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
-            let _permit = self.admit(&checkout.order.event).await?;
+            let _permit = checkout.queue(self.admit(&checkout.order.event)).await??;
             let session = checkout.cache.session.get_or_insert_with(|| Session::new(checkout.caller, self.settings.ttl.0));
             let held = session.lock(checkout.caller, checkout.shop.keys.lock(&checkout.order.event), self.settings.wait.0).await?;
             let compares = if self.is_fenced { held.fence() } else { Vec::new() };

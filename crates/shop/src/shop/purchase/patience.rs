@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::checkout::Checkout;
 
@@ -34,6 +34,17 @@ impl Patience {
 impl Checkout<'_> {
     pub(crate) fn is_for_fan(&self) -> bool {
         self.cache.patience.is_some()
+    }
+
+    /// Waits in one of the shop's queues.
+    ///
+    /// # Errors
+    /// The order's outcome, if its fan leaves first.
+    pub(super) async fn queue<T>(&self, turn: impl Future<Output = T>) -> Result<T, OrderOutcome> {
+        match self.cache.patience {
+            Some(patience) => timeout_at(patience.leaves_at, turn).await.map_err(|_| OrderOutcome::Conflict),
+            None => Ok(turn.await),
+        }
     }
 
     /// Pauses before a fan's next try. Returns false if the order is not a fan's, or if the fan does not try again.

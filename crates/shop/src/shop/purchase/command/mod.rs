@@ -175,7 +175,8 @@ type Answer = Result<Receipt, OrderOutcome>;
 impl ActiveStrategy for Command {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
-            let _permit = self.permits.acquire().await.map_err(|_| rejected(RejectionCause::StrategyEnded, NEVER_SERVED))?;
+            let _permit =
+                checkout.queue(self.permits.acquire()).await?.map_err(|_| rejected(RejectionCause::StrategyEnded, NEVER_SERVED))?;
             let mut sent = Sent::default();
             self.serve(checkout, &mut sent).await.unwrap_or_else(|error| {
                 let rejection = self.failed(checkout, &error);
