@@ -1,4 +1,4 @@
-//! What large databases and long runs cost ticketcd itself: its peak memory, the time of the audit and the checks, and the run directory.
+//! What large databases and long runs cost ticketcd itself: its peak memory and CPU time, the time of the audit and the checks, and the run directory.
 //!
 //! `cargo bench --bench large -- [CASE…]` prints a table, and each command on standard error. All cases together take about an hour.
 //! `SCALE=0.01` shrinks every case, and `TICKETCD=PATH` measures another build of the program. It needs Linux.
@@ -34,8 +34,17 @@ const SALE: &str =
 const UNTIL_ENOUGH: &str = "--set load.operations_min=SIZE --duration 100ms --set load.warm_up=0s --set time_scale=10
     --set cluster.election_timeout=100ms --set cluster.heartbeat_interval=10ms";
 
+/// Ten fans come for each ticket. The size is the number of tickets.
+const CROWD: &str = "sale --tickets SIZE --fans SIZE0";
+/// At their full sizes, both crowds arrive at 5,000 fans per second.
+const TENTH_PACE: &str = "--over 20s";
+const PACE: &str = "--over 200s";
+/// They are patient, so that all of them wait together while the leader is replaced.
+const AT_ONCE: &str = "sale --tickets SIZE --fans SIZE --over 0s --set load.fans.patience=2m --set load.timeout=60s";
+const KILL_LEADER: &str = r#"--set fault=[{when.event.sold="10%",inject.kill.target="leader"}]"#;
+
 /// Each case has a name, a size with its unit, and the arguments of `ticketcd run`, in which that size replaces `SIZE`.
-const CASES: [(&str, f64, &str, [&str; 2]); 7] = [
+const CASES: [(&str, f64, &str, [&str; 2]); 10] = [
     ("small-values-tenth", 100_000.0, "keys of 1 KB", [DATABASE, SMALL_VALUES]),
     ("small-values", 1_000_000.0, "keys of 1 KB", [DATABASE, SMALL_VALUES]),
     ("large-values-tenth", 200.0, "keys of 500 KB", [DATABASE, LARGE_VALUES]),
@@ -43,6 +52,9 @@ const CASES: [(&str, f64, &str, [&str; 2]); 7] = [
     ("soak-tenth", 240.0, "s", [SOAK, FAULTS]),
     ("soak", 2_400.0, "s", [SOAK, FAULTS]),
     ("sale", 1_000_000.0, "orders", [SALE, UNTIL_ENOUGH]),
+    ("fans-tenth", 10_000.0, "tickets, for ten times as many fans", [CROWD, TENTH_PACE]),
+    ("fans", 100_000.0, "tickets, for ten times as many fans", [CROWD, PACE]),
+    ("fans-at-once", 30_000.0, "fans", [AT_ONCE, KILL_LEADER]),
 ];
 
 fn main() {
@@ -54,7 +66,7 @@ fn main() {
     let program = env::var("TICKETCD").ok().or(option_env!("CARGO_BIN_EXE_ticketcd").map(str::to_owned)).expect("TICKETCD is set");
 
     println!(
-        "| case | size | exit code | peak memory | audits | checks | history | run directory |\n|---|---|---:|---:|---:|---:|---:|---:|"
+        "| case | size | exit code | peak memory | CPU time | audits | checks | history | run directory |\n|---|---|---:|---:|---:|---:|---:|---:|---:|"
     );
     for (name, size, unit, arguments) in CASES {
         if chosen.is_empty() || chosen.iter().any(|chosen| chosen == name) {
@@ -78,6 +90,7 @@ fn measure(program: &str, arguments: &str, out: &Path) -> String {
         lines.filter(|line| line.contains("auditing every member")).map(|_| SystemTime::now()).min()
     });
     let memory = peak_bytes(&run) / MIB;
+    let cpu = cpu_seconds(&run);
     let (status, ended) = (run.wait().expect("ticketcd ends"), SystemTime::now());
     let audit_began = audit_began.join().expect("the progress is read").expect("the run reaches its audit");
 
@@ -91,7 +104,7 @@ fn measure(program: &str, arguments: &str, out: &Path) -> String {
         fs::remove_dir_all(out).expect("the run directory can be removed");
     }
     let code = status.code().map_or_else(|| status.to_string(), |code| code.to_string());
-    format!("{code} | {memory:.0} MiB | {audits:.1} s | {checks:.1} s | {history:.1} MiB | {directory:.1} MiB")
+    format!("{code} | {memory:.0} MiB | {cpu:.1} s | {audits:.1} s | {checks:.1} s | {history:.1} MiB | {directory:.1} MiB")
 }
 
 /// Follows the peak resident memory of a process until it exits. `getrusage` would include the members, which are its descendants.
@@ -102,6 +115,18 @@ fn peak_bytes(process: &Child) -> f64 {
         status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")?.parse::<f64>().ok())
     };
     std::iter::from_fn(read).fold(0.0, f64::max) * 1_024.0
+}
+
+/// The CPU time of a process that has exited and has not been waited for yet, without its descendants.
+fn cpu_seconds(process: &Child) -> f64 {
+    /// Linux reports these times in hundredths of a second.
+    const TICKS_PER_SECOND: f64 = 100.0;
+    /// The position of `utime` among the fields after the program's name. `stime` follows it.
+    const USER_TIME: usize = 11;
+    let stat = fs::read_to_string(format!("/proc/{}/stat", process.id())).expect("the process has not been waited for");
+    let (_, fields) = stat.rsplit_once(')').expect("the program's name is in parentheses");
+    let ticks: f64 = fields.split_whitespace().skip(USER_TIME).take(2).map(|ticks| ticks.parse::<f64>().expect("a number")).sum();
+    ticks / TICKS_PER_SECOND
 }
 
 fn bytes_below(path: &Path) -> u64 {
