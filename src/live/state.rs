@@ -17,6 +17,7 @@ use ticketcd_judge::explain::{self, Explain};
 use ticketcd_report::numbers::{self, counted};
 use ticketcd_report::operations::EndedOperation;
 use ticketcd_report::orders::OrderCounts;
+use ticketcd_report::short_pauses::is_short;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Orders {
@@ -149,7 +150,7 @@ impl State {
             Event::Connecting(more) => {
                 self.connections = (self.connections.0 + u64::from(more.opened), self.connections.1 + u64::from(more.requested));
             }
-            Event::Paused(Paused { from, until, driver }) => {
+            Event::Paused(pause @ Paused { from, until, driver }) if !is_short(pause) => {
                 let who = driver.map_or_else(|| "ticketcd itself".to_owned(), |driver| format!("driver {}", driver.name()));
                 return Some((*until, format!("{who} was frozen for {}", duration(until - from))));
             }

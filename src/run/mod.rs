@@ -27,6 +27,7 @@ mod load_source;
 mod measurement;
 mod no_space;
 mod open_files;
+mod outage_probe;
 mod phases;
 mod plan;
 mod preflight;

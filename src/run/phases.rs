@@ -9,6 +9,7 @@ use super::drain_and_audit::drain_and_audit;
 use super::exec::{ProgramLoad, WebShopLoad};
 use super::load_source::LoadSource;
 use super::measurement::run_load;
+use super::outage_probe;
 use super::plan::RunPlan;
 use super::workload_load::WorkloadLoad;
 
@@ -17,6 +18,10 @@ pub(super) async fn run_phases(plan: &RunPlan, context: &RunContext<'_>, outcome
     let audit = plan.audit();
     context.read_snapshot(SnapshotStage::Before, audit.keys).await.map_err(failed(RunStep::ReadSnapshot))?;
     let clients = context.connect().await?;
+    let prober = match plan.outage_probe() {
+        Some(probe) => Some(outage_probe::start(probe, context).await?),
+        None => None,
+    };
     // There is no source if the run was stopped before its load began.
     let source: Option<Box<dyn LoadSource + '_>> = match plan.program() {
         Some(program) => match &program.exec.web_shop {
@@ -29,5 +34,8 @@ pub(super) async fn run_phases(plan: &RunPlan, context: &RunContext<'_>, outcome
         Some(source) => run_load(plan.measurement(), context, &clients, source).await?,
         None => None,
     };
+    if let Some(prober) = prober {
+        outage_probe::stop(prober, context).await;
+    }
     drain_and_audit(audit, context, shop.as_ref()).await
 }

@@ -61,6 +61,7 @@ mod neighbour;
 mod objectives;
 mod ordinary_user;
 mod other_users;
+mod outage_probe;
 mod own_sale;
 mod pages;
 mod peer_tls;

@@ -104,7 +104,7 @@ fn teach(command: &str, news: &str, points: &[&str]) {
 
 #[test]
 fn quorum_shows_why_a_majority_is_needed() {
-    teach("quorum", "sell the same ticket", &["sales paused for up to", "nothing", "majority of the members"]);
+    teach("quorum", "sell the same ticket", &["accepted no write for up to", "nothing", "majority of the members"]);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn the_lessons_on_replication_fit() {
 #[test]
 #[ignore = "extended"]
 fn the_lessons_with_other_releases_fit() {
-    teach("upgrade", "tickets", &["sales paused for up to", "briefly for each member"]);
+    teach("upgrade", "tickets", &["accepted no write for up to", "briefly for each member"]);
     // The lesson ends as soon as the bug shows, so the longer time only makes sure that it does.
     teach("defect --duration 2m", "tickets", &["etcd is at fault", "the members end up with different data"]);
 }

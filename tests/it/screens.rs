@@ -146,12 +146,11 @@ fn whole_run() -> RunResult {
         fairness: FairnessResult { buyers_tried: 2_000, buyers_served: 1_912, largest_share: Some(0.02) },
         ..LoadResult::default()
     };
-    let outage = |seconds| Some(Outage { start_seconds: 3.0, seconds, is_lower_bound: false });
+    let outage = |seconds| Some(Outage { start_seconds: 3.0, seconds, ..Outage::default() });
     let cost =
         AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), leader_outage: outage(1.1), failed_requests: 63 };
     let fault = FaultResult {
         availability_during: None,
-        stall: None,
         sale_point: None,
         held_seconds: None,
         tickets_sold: None,

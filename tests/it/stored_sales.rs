@@ -44,8 +44,8 @@ fn the_load_after_the_sell_out_is_in_no_rate() {
 }
 
 #[test]
-fn requests_that_hang_beyond_the_sell_out_leave_no_outage_open() {
-    assert_says(&summary("confirmed-late", 0), &["outage.write.max was 1.3 s", "19 more after the load had ended"]);
+fn requests_that_hang_beyond_the_sell_out_leave_the_outage_of_an_old_run_unknown() {
+    assert_says(&summary("confirmed-late", 2), &["this run had no probe", "19 more after the load had ended"]);
 }
 
 #[test]
@@ -57,24 +57,24 @@ fn orders_that_time_out_in_a_partition_belong_to_it() {
 
 #[test]
 fn writes_between_two_faults_separate_their_outages() {
-    assert_says(&summary("two-outages", 0), &["1 kill leader m1 19 1 3.0 s 0", "2 partition leader m3 24 2 3.0 s 0"]);
+    assert_says(&summary("two-outages", 0), &["1 kill leader m1 19 1 ≤3.0 s 0", "2 partition leader m3 24 2 ≤3.0 s 0"]);
 }
 
 #[test]
-fn the_hold_for_a_fault_is_not_the_outage_of_the_fault_before_it() {
-    assert_says(&summary("hold-between-faults", 0), &["held purchases up to 1.2 s for fault 2", "1 kill follower m3 42 1 113 ms"]);
+fn an_outage_of_an_old_run_that_includes_a_hold_is_an_upper_bound() {
+    assert_says(&summary("hold-between-faults", 0), &["held purchases up to 1.2 s for fault 2", "1 kill follower m3 42 1 ≤1.2 s"]);
 }
 
 #[test]
 fn a_slow_link_is_not_charged_with_the_outage_of_a_power_loss() {
     let summary = summary("fault-in-an-outage", 0);
-    assert_says(&summary, &["2 power loss all 3.9 s 53 3.5 s 272", "272 failed", "includes 150 timeouts, but not 122 errors"]);
+    assert_says(&summary, &["2 power loss all 3.9 s 53 ≤3.5 s 272", "272 failed", "includes 150 timeouts, but not 122 errors"]);
     assert_eq!(summary.matches("3.5 s").count(), 1, "{summary}");
 }
 
 #[test]
-fn buyers_who_all_wait_at_a_partitioned_member_are_mentioned() {
-    assert_says(&summary("stranded-buyers", 3), &["Fault 1: no write succeeded for 1.0 s", "without them it was 1.0 s", "p99 ~1.0 s"]);
+fn an_outage_of_an_old_run_whose_buyers_all_wait_at_a_partitioned_member_is_an_upper_bound() {
+    assert_says(&summary("stranded-buyers", 3), &["minority m2 129 6 ≤1.0 s", "without them it was 1.0 s", "p99 ~1.0 s"]);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn an_objective_rounds_a_lower_bound_down_like_the_latency() {
 
 #[test]
 fn a_freeze_of_ticketcd_is_no_outage() {
-    assert_says(&summary("frozen", 2), &["outage.write.max was 49 ms", "ticketcd itself was frozen for 941 ms"]);
+    assert_says(&summary("frozen", 2), &["outage.write.max was at most 49 ms", "ticketcd itself was frozen for 941 ms"]);
 }
 
 #[test]

@@ -54,8 +54,8 @@ fn observation(facts: Facts<'_>) -> Option<String> {
     if let Some(stale) = facts.stale_reads() {
         return Some(stale);
     }
-    let longest = facts.longest_pause_of_sales()?;
+    let longest = facts.longest_write_outage_seconds()?;
     let time = if longest < 1.0 { milliseconds(longest * 1e3) } else { seconds(longest) };
     let down = facts.longest_downtime_seconds().map(|down| format!(" A member was down for up to {}.", seconds(down)));
-    Some(format!("When the cluster was disturbed, sales paused for up to {time}.{}", down.unwrap_or_default()))
+    Some(format!("When the cluster was disturbed, it accepted no write for up to {time}.{}", down.unwrap_or_default()))
 }

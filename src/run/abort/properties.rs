@@ -6,6 +6,7 @@ use ticketcd_history::annotation::{Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, LoadSample, MemberSample, MemberStatus, Phase, PhaseBegan};
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
+use ticketcd_history::outage_probe::OutageProbe;
 use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody};
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_report::emergency_stop::EmergencyStop;
@@ -191,6 +192,21 @@ fn an_outage_stops_a_warm_up_and_a_load_without_writes() {
         }
     }
     assert_eq!(stopped_at(&events), Some(5_000));
+}
+
+#[test]
+fn with_the_probe_only_an_outage_of_etcd_stops_the_load() {
+    let stopped_at = |operations: &[Operation], served_until: u64| {
+        let mut events = events(operations, 20_000);
+        events.extend((0..served_until).step_by(20).map(|at| {
+            let done = at * MILLISECOND;
+            Event::OutageProbe(OutageProbe { is_write: true, member: MemberIndex(0), sent: done, done, succeeded: true })
+        }));
+        events.sort_by_key(Event::time);
+        stop(("outage.write.max", "3s"), &events).map(|(at, _)| at)
+    };
+    assert_eq!(stopped_at(&[Operation { due: 2_000, took: 30_000, ending: Ending::TimedOut }], 20_000), None, "only the client is stuck");
+    assert_eq!(stopped_at(&healthy(0, 1_000, 10).collect::<Vec<_>>(), 5_000), Some(8_000), "the load is idle");
 }
 
 #[test]

@@ -14,7 +14,7 @@ use ticketcd_testbed::testbed::Prepared;
 use super::Draft;
 use crate::run::directory::DirectoryError;
 use crate::run::site::Site;
-use crate::run::{RunError, host};
+use crate::run::{RunError, host, outage_probe};
 use crate::scenario::Scenario;
 use crate::scenario::types::Strategy;
 
@@ -49,7 +49,7 @@ pub(super) fn describe(
         prefix: keys.prefix().to_owned(),
         strategy: scenario.load.subject().into(),
         workload: WorkloadKind::named(scenario.load.workload.name()),
-        has_outage_probe: false,
+        has_outage_probe: outage_probe::is_needed(draft),
         layout: scenario.load.strategy.layout(),
         reservation_nanos: script.and_then(|script| script.reserves_for).map(|span| ticketcd_history::nanos(span.0)),
         script_copies,

@@ -19,7 +19,9 @@ use ticketcd_testbed::fault::Plan;
 
 pub(super) use self::draft::{Draft, Removable};
 pub(super) use self::info::write_info;
-pub(super) use self::parts::{AuditPart, GeneratedPart, MeasurementPart, ProgramPart, RecordingPart, StartPart, VisitPart, WorkloadPart};
+pub(super) use self::parts::{
+    AuditPart, GeneratedPart, MeasurementPart, OutageProbePart, ProgramPart, RecordingPart, StartPart, VisitPart, WorkloadPart,
+};
 pub(super) use self::resolve::{inspect, resolve};
 use super::exec::Exec;
 use crate::scenario::Scenario;

@@ -120,6 +120,14 @@ pub(in crate::run) struct MeasurementPart<'plan> {
     pub awaits_recovery_after_sale: bool,
 }
 
+/// For the probe that measures outages.
+#[derive(Clone, Copy)]
+pub(in crate::run) struct OutageProbePart<'plan> {
+    pub load: &'plan Load,
+    pub faults: &'plan Plan,
+    pub keys: &'plan Keyspace,
+}
+
 /// For the drain and the audit.
 #[derive(Clone, Copy)]
 pub(in crate::run) struct AuditPart<'plan> {
@@ -223,6 +231,11 @@ impl RunPlan {
             extension_max: self.extension_max(),
             awaits_recovery_after_sale: self.exec().is_some() && load.ends_sold_out && !self.faults.faults.is_empty(),
         }
+    }
+
+    /// `None` if the run has no such probe.
+    pub(in crate::run) fn outage_probe(&self) -> Option<OutageProbePart<'_>> {
+        self.info.has_outage_probe.then_some(OutageProbePart { load: &self.scenario.load, faults: &self.faults, keys: &self.keys })
     }
 
     pub(in crate::run) fn audit(&self) -> AuditPart<'_> {

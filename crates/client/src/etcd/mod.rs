@@ -22,6 +22,7 @@ pub mod known_members;
 mod lock_queue;
 pub mod maintainer;
 pub mod metrics;
+pub mod outage_probe;
 pub mod overload;
 pub mod page;
 pub mod probe;

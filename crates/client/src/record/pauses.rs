@@ -10,10 +10,10 @@ use ticketcd_history::nanos;
 
 use super::Sink;
 
-const NAP: Duration = Duration::from_millis(50);
+const NAP: Duration = Duration::from_millis(5);
 
-/// A thread that only sleeps wakes up sooner than this, even on a busy machine.
-const PAUSE_MIN: Duration = Duration::from_millis(250);
+/// A container that has used up its CPU limit is stopped for a part of every 100 ms, so even pauses this short can add up.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
 
 /// Records the pauses of this process until it is dropped. It has a thread of its own, because a busy runtime is not a pause.
 pub struct PauseWatch {

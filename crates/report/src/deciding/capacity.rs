@@ -146,7 +146,7 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
 
 /// The frozen or lost driver that kept a step from offering its rate, in words.
 fn interruption(window: &Window, statistics: &Statistics) -> Option<String> {
-    let longest = statistics.resources.drivers.interruptions(window).into_iter().next()?;
+    let longest = statistics.resources.drivers.interruptions_of_any_length(window).into_iter().next()?;
     (longest.seconds >= INTERRUPTED_SHARE_MAX * window.seconds()).then(|| interrupted(&longest, None))
 }
 

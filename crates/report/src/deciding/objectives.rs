@@ -5,7 +5,7 @@ use ticketcd_base::settings::period::Period;
 use ticketcd_base::settings::types::Objective;
 
 use crate::deciding::account::share_of_load;
-use crate::deciding::own_doing::{unless_distorted, unless_interrupted};
+use crate::deciding::own_doing::{unless_distorted, unless_interrupted, unless_throttled};
 use crate::deciding::statement::objectives::{Judged, Void};
 use crate::deciding::terms::Amounts;
 use crate::measuring::doubts::Doubt;
@@ -55,7 +55,8 @@ pub(crate) fn judge_for(amounts: Amounts, objectives: &[Objective], statistics: 
         let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
         let judged = judge_one(objective, &reading.measured, reading.doubts.contains(&Doubt::Slowed), untested);
         // A stop cuts an outage short just past its bound, so the breach always looks like a narrow miss.
-        unless_interrupted(with_breach(unless_distorted(judged, objective, reading), breach), objective, reading)
+        let judged = with_breach(unless_distorted(judged, objective, reading), breach);
+        unless_throttled(unless_interrupted(judged, objective, reading), objective, reading, statistics)
     };
     // A load that a missed objective has stopped is as long as the user wanted it to be.
     let is_aborted = objectives.iter().any(|objective| objective.abort && judge(objective, false).outcome == ObjectiveOutcome::Missed);
@@ -79,8 +80,8 @@ fn with_breach(result: ObjectiveResult, breach: Option<&Breach>) -> ObjectiveRes
 }
 
 /// Compares an objective to what was measured, or says why nothing was. A load that ticketcd slowed down is not the one that the objective
-/// is about. It may meet a limit that the whole load would exceed, and miss a rate that the whole load would reach. Its pauses also look
-/// like outages. An objective whose phase is `untested` can be missed, but not met.
+/// is about. It may meet a limit that the whole load would exceed, and miss a rate that the whole load would reach.
+/// An objective whose phase is `untested` can be missed, but not met.
 pub(crate) fn judge_one(objective: &Objective, measured: &Measured, was_slowed: bool, untested: Option<Void>) -> ObjectiveResult {
     let metric = objective.metric.parse::<Metric>().ok();
     let (unit, figure) = (metric.map_or(Unit::Share, Metric::unit), measured.as_ref().ok());
@@ -94,7 +95,7 @@ pub(crate) fn judge_one(objective: &Objective, measured: &Measured, was_slowed: 
     let is_distorted = was_slowed
         && match outcome {
             ObjectiveOutcome::Met => unit != Unit::PerSecond,
-            ObjectiveOutcome::Missed => unit == Unit::PerSecond || matches!(metric, Some(Metric::Outage(_))),
+            ObjectiveOutcome::Missed => unit == Unit::PerSecond,
             ObjectiveOutcome::Unknown => false,
         };
     let untested = untested.or(figure.filter(|figure| figure.leaves_most_out()).map(|_| Void::MostLeftOut));
@@ -238,11 +239,13 @@ mod tests {
             (5_000, "metric = 'purchase.response.p50'\nbelow = '500ms'", Unknown),
             (5_000, "metric = 'purchases_per_second'\nabove = 5", Unknown),
             (5_000, "metric = 'purchase.response.p50'\nbelow = '50ms'\nphase = 'after fault 1'", Missed),
-            (50, "metric = 'purchase.response.max'\nbelow = '50ms'", Unknown),
+            (250, "metric = 'purchase.response.max'\nbelow = '50ms'", Unknown),
+            // A short pause explains only the operations that it met, and the other nine orders were as slow.
+            (50, "metric = 'purchase.response.max'\nbelow = '50ms'", Missed),
             (50, "metric = 'purchase.response.max'\nbelow = '500ms'", Met),
-            (50, "metric = 'purchase.response.p50'\nbelow = '50ms'", Missed),
+            (250, "metric = 'purchase.response.p50'\nbelow = '50ms'", Missed),
             (50, "metric = 'conflict_share'\nbelow = '1%'", Missed),
-            (50, "metric = 'conflict_share'\nbelow = '19%'", Unknown),
+            (250, "metric = 'conflict_share'\nbelow = '19%'", Unknown),
         ] {
             let mut statistics = statistics();
             let driver = Some(DriverIndex { position: 1 });

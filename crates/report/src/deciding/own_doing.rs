@@ -9,6 +9,7 @@ use crate::deciding::statement::objectives::interrupted;
 use crate::measuring::doubts::{Doubt, timed};
 use crate::measuring::drivers::INTERRUPTED_SHARE_MAX;
 use crate::measuring::figures::Reading;
+use crate::measuring::statistics::Statistics;
 use crate::numbers::{counted, milliseconds};
 
 /// A pause cannot explain a percentile if it delayed less than this share of the operations beyond that percentile.
@@ -24,6 +25,19 @@ pub(super) fn unless_distorted(result: ObjectiveResult, objective: &Objective, r
 /// Makes an objective unknown if a frozen or lost process of ticketcd can explain its outcome.
 pub(super) fn unless_interrupted(result: ObjectiveResult, objective: &Objective, reading: &Reading) -> ObjectiveResult {
     let doubt = Decided::new(&result, objective, reading).and_then(|decided| decided.interruption());
+    with_doubt(result, doubt)
+}
+
+/// Makes a missed objective unknown if the short pauses of ticketcd can explain it. That takes a pass over the operations, so it is
+/// worked out only here, and is not among the doubts of every figure.
+pub(super) fn unless_throttled(
+    result: ObjectiveResult,
+    objective: &Objective,
+    reading: &Reading,
+    statistics: &Statistics,
+) -> ObjectiveResult {
+    let has_stopped_load = statistics.breach.as_ref().is_some_and(|breach| breach.objective == *objective);
+    let doubt = Decided::new(&result, objective, reading).and_then(|decided| decided.short_pauses(statistics, has_stopped_load));
     with_doubt(result, doubt)
 }
 
@@ -107,6 +121,28 @@ impl<'run> Decided<'run> {
             _ => 0.0,
         };
         self.doubts.iter().map(length).sum()
+    }
+
+    fn short_pauses(&self, statistics: &Statistics, has_stopped_load: bool) -> Option<String> {
+        if self.result.outcome != Missed {
+            return None;
+        }
+        let window = statistics.timeline.windows().into_iter().find(|window| window.name == self.result.phase)?;
+        let pauses = &statistics.resources.drivers.short_pauses;
+        let worst = pauses.worst(&window)?;
+        // A stop cuts a figure off just past its bound, so a narrow miss is no reason for doubt then.
+        let is_beyond_pauses = self.metric.unit() == Unit::Milliseconds && self.bound >= 2.0 * worst.longest_ms;
+        if has_stopped_load && (is_beyond_pauses || !worst.are_frequent()) {
+            return None;
+        }
+        let best = pauses.best_without(self.metric, self.result.measured?, &window, &statistics.samples)?;
+        self.is_overturned_by(best).then(|| {
+            format!(
+                "ticketcd itself had {} of up to {}, as it would under a CPU limit",
+                counted(worst.pauses, "pause"),
+                milliseconds(worst.longest_ms)
+            )
+        })
     }
 
     fn interruption(&self) -> Option<String> {

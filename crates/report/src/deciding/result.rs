@@ -301,7 +301,7 @@ impl RunResult {
         self.load.was_interrupted_by_driver()
     }
 
-    /// Whether ticketcd held operations back. If it did, its own pauses look like outages.
+    /// Whether ticketcd held operations back.
     pub(crate) fn was_slowed(&self) -> bool {
         self.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0)
     }

@@ -71,26 +71,11 @@ pub(crate) struct Fault<'run> {
     pub(crate) events: Vec<(f64, &'run str)>,
 }
 
-/// The outages of a fault. One is missing if the load sent no such request.
+/// The outages of a fault. One is missing if no such request was sent.
 #[derive(Clone, Copy)]
 pub(crate) struct Cost {
-    pub(crate) writes: Option<Pause>,
-    pub(crate) reads: Option<Pause>,
-}
-
-/// An outage as the clients saw it.
-#[derive(Clone, Copy)]
-pub(crate) struct Pause {
-    outage: Outage,
-    /// The pauses of a load that ticketcd slowed down look like outages.
-    was_slowed: bool,
-}
-
-impl Pause {
-    /// Its length with the mark of a bound. None if it may have been either longer or shorter.
-    pub(crate) fn length(self) -> Option<String> {
-        self.outage.length_in(self.was_slowed)
-    }
+    pub(crate) writes: Option<Outage>,
+    pub(crate) reads: Option<Outage>,
 }
 
 #[derive(Clone, Copy)]
@@ -107,8 +92,6 @@ pub(crate) enum RemarkKind {
     Step,
     /// How far the sale had come.
     SalePoint,
-    /// Why the clients saw a longer outage than the fault is charged with.
-    Stall,
     /// Why it was not injected, or what did not recover.
     Trouble,
     /// Why it tested nothing, or only the recovery from it.
@@ -117,7 +100,7 @@ pub(crate) enum RemarkKind {
 
 pub(crate) struct FaultsOfKind<'run> {
     pub(crate) totals: &'run FaultKindResult,
-    pub(crate) write_outage: Option<Pause>,
+    pub(crate) write_outage: Option<Outage>,
 }
 
 /// The outages of the whole load.
@@ -125,11 +108,10 @@ pub(crate) struct Availability<'run> {
     pub(crate) whole: &'run LoadAvailability,
     /// Whether these outages come from a web shop's requests to etcd, rather than from the buyers' orders.
     pub(crate) is_of_web_shop: bool,
-    pub(crate) was_slowed: bool,
     /// How many operations failed, if that differs from the failed requests.
     pub(crate) failed_operations: Option<u64>,
     /// The longest write outage and when it began, unless it is only an ordinary gap.
-    pub(crate) write_outage: Option<(Pause, f64)>,
+    pub(crate) write_outage: Option<(Outage, f64)>,
 }
 
 impl<'run> Fault<'run> {
@@ -191,7 +173,7 @@ impl<'run> Facts<'run> {
     pub(crate) fn faults(self) -> Faults<'run> {
         let result = self.result;
         let mut begun = result.faults.iter().filter(|fault| fault.start_seconds.is_some()).peekable();
-        let of_kind = |totals: &'run FaultKindResult| FaultsOfKind { totals, write_outage: self.pause(totals.write_outage) };
+        let of_kind = |totals: &'run FaultKindResult| FaultsOfKind { totals, write_outage: totals.write_outage };
         Faults {
             all: (1..).zip(&result.faults).map(|(number, fault)| self.fault(number, fault)).collect(),
             omitted: result.omitted.faults,
@@ -205,10 +187,7 @@ impl<'run> Facts<'run> {
     fn fault(self, number: usize, fault: &'run FaultResult) -> Fault<'run> {
         let result = self.result;
         let has_done_nothing = fault.untested.is_some() && fault.failed_operations == Some(0);
-        let cost = |cost: &AvailabilityResult| Cost {
-            writes: self.pause(cost.outage(Access::Write)),
-            reads: self.pause(cost.outage(Access::Read)),
-        };
+        let cost = |cost: &AvailabilityResult| Cost { writes: cost.outage(Access::Write), reads: cost.outage(Access::Read) };
         // Every member needs a moment to start and to find the leader. One that takes longer had to catch up. A sale saturates its members.
         let slow_seconds = if result.is_sale() { 5.0 } else { 1.0 };
         Fault {
@@ -228,15 +207,10 @@ impl<'run> Facts<'run> {
         let texts = [
             (RemarkKind::Step, fault.step_summary()),
             (RemarkKind::SalePoint, fault.sale_point.as_deref()),
-            (RemarkKind::Stall, fault.stall.as_deref()),
             (RemarkKind::Trouble, fault.trouble.as_deref()),
             (RemarkKind::Untested, fault.why_untested()),
         ];
         texts.into_iter().filter_map(remark).collect()
-    }
-
-    fn pause(self, outage: Option<Outage>) -> Option<Pause> {
-        Some(Pause { outage: outage?, was_slowed: self.result.was_slowed() })
     }
 
     /// None if the load sent no request.
@@ -251,18 +225,16 @@ impl<'run> Facts<'run> {
         Some(Availability {
             whole: availability,
             is_of_web_shop: self.has_orders_over_http(),
-            was_slowed: result.was_slowed(),
             failed_operations: (whole.failed_requests > 0 && whole.failed_requests != failed).then_some(failed),
-            write_outage: self.pause(outage).zip(outage.map(|outage| result.load.began_seconds + outage.start_seconds)),
+            write_outage: outage.map(|outage| (outage, result.load.began_seconds + outage.start_seconds)),
         })
     }
 
-    /// The longest time for which a fault kept the shop from selling, in seconds.
-    pub fn longest_pause_of_sales(self) -> Option<f64> {
+    /// The longest write outage that a fault caused, in seconds.
+    pub fn longest_write_outage_seconds(self) -> Option<f64> {
         let result = self.result;
-        // A slow link stops nothing, so a pause during that fault is only the time that the buyers take to think.
+        // A slow link stops nothing.
         let faults = result.faults.iter().filter(|fault| fault.kind != FaultKind::Latency);
-        // Unlike the time between two sales, a write outage leaves out the time in which nobody tried to buy.
         let outages: Vec<Outage> =
             faults.filter_map(|fault| fault.availability_during.as_ref().or(fault.availability.as_ref())?.write_outage).collect();
         let have_ended = outages.iter().all(|outage| !outage.is_lower_bound);
@@ -278,10 +250,10 @@ mod tests {
     #[test]
     fn the_time_in_which_nobody_tried_to_buy_is_no_pause_of_sales() {
         let pause = |is_lower_bound| {
-            let write_outage = Some(Outage { start_seconds: 1.0, seconds: 1.1, is_lower_bound });
+            let write_outage = Some(Outage { start_seconds: 1.0, seconds: 1.1, is_lower_bound, is_upper_bound: false });
             let availability = Some(AvailabilityResult { write_outage, ..AvailabilityResult::default() });
             let kill = FaultResult { kind: "kill".into(), without_sales_seconds: Some(14.6), availability, ..FaultResult::default() };
-            Facts::from(&RunResult { faults: vec![kill], ..RunResult::default() }).longest_pause_of_sales()
+            Facts::from(&RunResult { faults: vec![kill], ..RunResult::default() }).longest_write_outage_seconds()
         };
         assert_eq!([pause(false), pause(true)], [Some(1.1), None]);
     }

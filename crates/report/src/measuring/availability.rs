@@ -1,17 +1,17 @@
-//! What the clients of the load could get done, as results have it: outages of writes and of linearizable reads, and failed requests.
+//! The availability of a run as results have it: outages of writes and of linearizable reads, and the failed requests of the load.
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Access;
 
-use crate::measuring::figure::{Figure, Unfinished};
+use crate::measuring::figure::{Figure, Precision, Unfinished};
 use crate::numbers::{count, counted};
 
 /// What a part of a run cost its clients.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AvailabilityResult {
-    /// The longest time in which no write was both sent and acknowledged; none when the load sent no write. Responses to earlier writes
+    /// The longest time in which no write was both sent and acknowledged; none when no write was sent. Responses to earlier writes
     /// can still arrive in it.
     pub write_outage: Option<Outage>,
     /// The same for linearizable reads.
@@ -25,7 +25,7 @@ pub struct AvailabilityResult {
 }
 
 /// A time without a leader, or without a successful request of one kind.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Outage {
     /// When it began, seconds since the counted load began (`load.began_seconds`).
     pub start_seconds: f64,
@@ -33,6 +33,9 @@ pub struct Outage {
     pub seconds: f64,
     /// Whether the load ended in the middle of an outage, so that the longest one may have been longer than this.
     pub is_lower_bound: bool,
+    /// Whether it was measured without the probe. It then includes the times in which the load's clients sent nothing or waited for lost
+    /// requests, so etcd's outage may have been shorter.
+    pub is_upper_bound: bool,
 }
 
 /// The availability of the whole counted load.
@@ -109,17 +112,11 @@ impl Outage {
         self.figure().in_cell()
     }
 
-    /// The pauses of a load that ticketcd slowed down look like outages, so the length is then an upper bound. If it is a lower bound
-    /// as well, nothing is known.
-    pub(crate) fn length_in(self, was_slowed: bool) -> Option<String> {
-        match (was_slowed, self.is_lower_bound) {
-            (false, _) => Some(self.length()),
-            (true, false) => Some(format!("≤{}", self.length())),
-            (true, true) => None,
-        }
-    }
-
     pub(crate) fn figure(self) -> Figure {
-        Figure::milliseconds(self.seconds * 1e3).at_least_for(self.is_lower_bound.then_some(Unfinished::Outage))
+        let figure = Figure::milliseconds(self.seconds * 1e3);
+        if self.is_upper_bound {
+            return Figure { precision: Precision::Unprobed { is_open: self.is_lower_bound }, ..figure };
+        }
+        figure.at_least_for(self.is_lower_bound.then_some(Unfinished::Outage))
     }
 }

@@ -388,6 +388,15 @@ pub(crate) fn disturbance(resources: &ResourcesResult, members: usize) -> Option
     others_share(resources).filter(|share| resources.members.len() >= members && *share > DISTURBED_SHARE)
 }
 
+/// Whether other programs may have disturbed a run without [`disturbance`] showing it: the machine's CPU time was not measured, or much of
+/// it went either to them or to a member that was not.
+pub(crate) fn is_disturbance_unknown(resources: &ResourcesResult, members: usize) -> bool {
+    match others_share(resources) {
+        Some(share) => resources.members.len() < members && share > DISTURBED_SHARE,
+        None => members > 0,
+    }
+}
+
 fn disk(members: &[MemberResources], pressure: &Pressure) -> Option<Limit<'static>> {
     let busy = |figure: Figure| majority(members, figure).filter(|share| *share >= DISK_BUSY_SHARE);
     let mean_ms = majority(members, |member| member.fsync_ms);

@@ -14,7 +14,7 @@ use crate::measuring::windows::Window;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Doubt {
-    /// ticketcd held operations back to spare an existing cluster. The load was lighter than requested, and its pauses look like outages.
+    /// ticketcd held operations back to spare an existing cluster. The load was lighter than requested.
     Slowed,
     /// The figure was timed across the clocks of two processes, and may be off by this much.
     ClockError { ms: f64 },

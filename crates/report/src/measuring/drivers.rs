@@ -10,6 +10,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::run_info::PodInfo;
 use ticketcd_history::{Nanos, seconds};
 
+use crate::measuring::short_pauses::{ShortPauses, is_short};
 use crate::measuring::spool::Spool;
 use crate::measuring::windows::Window;
 
@@ -53,11 +54,15 @@ pub(crate) const ONLY_PROCESS: &str = "ticketcd";
 /// If processes were interrupted for less than this share of a window, rates and loads were practically the intended ones.
 pub(crate) const INTERRUPTED_SHARE_MAX: f64 = 0.01;
 
+/// A process whose short pauses take this share of the time is reported as frozen.
+const THROTTLED_SHARE_MIN: f64 = 0.25;
+
 #[derive(Default)]
 pub(crate) struct Drivers {
     samples: BTreeMap<DriverIndex, Spool<DriverSample>>,
     lost: BTreeMap<DriverIndex, DriverLoss>,
     pauses: Vec<Paused>,
+    pub(crate) short_pauses: ShortPauses,
 }
 
 impl Drivers {
@@ -67,6 +72,7 @@ impl Drivers {
             Event::DriverLost(lost) => {
                 self.lost.insert(lost.driver, lost.cause);
             }
+            Event::Paused(paused) if is_short(paused) => self.short_pauses.add(paused),
             Event::Paused(paused) => self.pauses.push(*paused),
             _ => {}
         }
@@ -82,11 +88,10 @@ impl Drivers {
     pub(crate) fn interruptions(&self, window: &Window) -> Vec<Interruption> {
         let losses = self.last_reports().map(|(driver, from)| Paused { from, until: Nanos::MAX, driver: Some(driver) });
         let overlapping = self.pauses.iter().copied().chain(losses).filter(|time| time.from < window.until && time.until > window.from);
-        let main_process = if self.samples.is_empty() { ONLY_PROCESS } else { PodInfo::COORDINATOR };
         let interruption = |(driver, times): (Option<DriverIndex>, Vec<Paused>)| {
             let loss = times.iter().find(|time| time.until == Nanos::MAX);
             Interruption {
-                process: driver.map_or_else(|| main_process.to_owned(), DriverIndex::name),
+                process: self.process_name(driver),
                 start_seconds: seconds(loss.unwrap_or(&times[0]).from),
                 seconds: seconds(times.iter().map(|time| time.until.min(window.until) - time.from.max(window.from)).sum()),
                 is_lost: loss.is_some(),
@@ -94,6 +99,29 @@ impl Drivers {
         };
         let by_process = overlapping.into_group_map_by(|time| time.driver).into_iter().map(interruption);
         by_process.sorted_by(|one, other| other.seconds.total_cmp(&one.seconds).then_with(|| one.process.cmp(&other.process))).collect()
+    }
+
+    /// The same, but with the short pauses of each process that had so many that its timings say little about etcd.
+    pub(crate) fn interruptions_of_any_length(&self, window: &Window) -> Vec<Interruption> {
+        let mut interruptions = self.interruptions(window);
+        for total in self.short_pauses.totals(window).filter(|total| total.share >= THROTTLED_SHARE_MIN) {
+            let process = self.process_name(total.driver);
+            match interruptions.iter_mut().find(|interruption| interruption.process == process) {
+                Some(interruption) => interruption.seconds += total.seconds,
+                None => {
+                    let start_seconds = seconds(total.first_began);
+                    interruptions.push(Interruption { process, start_seconds, seconds: total.seconds, is_lost: false });
+                }
+            }
+        }
+        interruptions.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+        interruptions
+    }
+
+    /// `driver` is `None` for the main process.
+    fn process_name(&self, driver: Option<DriverIndex>) -> String {
+        let main_process = if self.samples.is_empty() { ONLY_PROCESS } else { PodInfo::COORDINATOR };
+        driver.map_or_else(|| main_process.to_owned(), DriverIndex::name)
     }
 
     /// Whether the run had no drivers.

@@ -14,7 +14,7 @@ pub(crate) type Measured = Result<Figure, NotMeasured>;
 /// The value of a metric, and what it was computed from.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Figure {
-    /// What was measured. If the figure is not exact, this is the least that it can be, or the upper bound of its bucket.
+    /// What was measured. If the figure is not exact, this is the least that it can be, or the upper bound of its bucket or of an outage.
     pub value: f64,
     /// What that is counted in.
     pub unit: Unit,
@@ -43,8 +43,6 @@ pub(crate) enum Caveat {
     StuckProgram,
     /// Another fault was active at the same time.
     OverlappingFault,
-    /// The clients all waited at members that were cut off, and the majority may have been available.
-    StrandedClients,
     /// A share leaves out the operations that were shed.
     ShedLeftOut,
     /// A mean covers only the time until the sell-out, because it was higher then.
@@ -57,7 +55,6 @@ impl Caveat {
             Self::StuckClients => "the latencies understate stalls, because a stuck client sends nothing; use --rate",
             Self::StuckProgram => "only the requests that the program sent are timed, so a stall that kept it from sending is not measured",
             Self::OverlappingFault => "this includes the effects of an overlapping fault, which the fault table lists apart",
-            Self::StrandedClients => "all clients were waiting at members that were cut off from the majority",
             Self::ShedLeftOut => "shed operations are not counted",
             Self::UntilSellOut => "until the sell-out",
         }
@@ -93,6 +90,11 @@ pub(crate) enum Precision {
         #[schemars(with = "Option<f64>")]
         at_most: f64,
         unfinished: Unfinished,
+    },
+    /// An outage that was measured without the probe, so it may be any amount lower.
+    Unprobed {
+        /// Whether it may be higher too, because its end was not seen.
+        is_open: bool,
     },
     /// A latency, which depends on what the operations without one would have taken.
     Operations {
@@ -264,13 +266,14 @@ impl Figure {
             // No disk write takes exactly as long as a bucket's bound, so a limit at either bound is decided.
             Precision::Bucket(bucket) => [bucket.above_ms.next_up(), bucket.ceiling_ms().next_down()],
             Precision::AtLeast(_) => [self.value, f64::INFINITY],
+            Precision::Unprobed { is_open } => [0.0, if is_open { f64::INFINITY } else { self.value }],
             Precision::Operations { at_most, .. } | Precision::UpTo { at_most, .. } => [self.value, at_most],
         }
     }
 
     pub fn is_lower_bound(&self) -> bool {
         match self.precision {
-            Precision::Exact => false,
+            Precision::Exact | Precision::Unprobed { .. } => false,
             Precision::Bucket(bucket) => bucket.at_most_ms.is_none(),
             Precision::AtLeast(_) => true,
             Precision::UpTo { at_most, .. } => at_most > self.value,
@@ -297,6 +300,9 @@ impl Figure {
     pub(crate) fn is_open_ended(&self) -> bool {
         /// Runs that differ in nothing vary by about this much.
         const SLACK: f64 = 0.1;
+        if let Precision::Unprobed { is_open } = self.precision {
+            return is_open;
+        }
         self.is_lower_bound() && !matches!(self.precision, Precision::UpTo { at_most, .. } if at_most <= (1.0 + SLACK) * self.value)
     }
 
@@ -316,21 +322,24 @@ impl Figure {
 
     /// For a sentence: `12 ms`, `~12 ms`, `at least 2.0 s`.
     pub fn with_unit(&self) -> String {
-        format!("{}{}", self.mark("at least "), with_unit(self.shown(), self.unit))
+        format!("{}{}", self.mark("at least ", "at most "), with_unit(self.shown(), self.unit))
     }
 
     /// For a table: `12 ms`, `~12 ms`, `≥2.0 s`.
     pub(crate) fn in_cell(&self) -> String {
-        format!("{}{}", self.mark("≥"), with_unit(self.shown(), self.unit))
+        format!("{}{}", self.mark("≥", "≤"), with_unit(self.shown(), self.unit))
     }
 
     /// For a table whose heading has the unit: `12.3`, `~12.3`, `≥2,004.0`.
     pub(crate) fn in_table(&self) -> String {
-        format!("{}{}", self.mark("≥"), tenths(self.value))
+        format!("{}{}", self.mark("≥", "≤"), tenths(self.value))
     }
 
-    /// Both marks say that the figure may be too low, so the stronger one is enough.
-    fn mark(&self, at_least: &'static str) -> &'static str {
+    /// A lower bound and too few samples both mean that the figure may be too low, so the stronger mark is enough.
+    fn mark(&self, at_least: &'static str, at_most: &'static str) -> &'static str {
+        if let Precision::Unprobed { is_open } = self.precision {
+            return if is_open { "~" } else { at_most };
+        }
         match (self.is_lower_bound(), self.is_uncertain) {
             (true, _) => at_least,
             (false, true) => "~",

@@ -111,12 +111,6 @@ impl StoredFigure {
         let [least, most] = figure.range();
         Self { metric: metric.to_string(), scope, figure, range: (least < most).then(|| (least, most.is_finite().then_some(most))), doubts }
     }
-
-    /// The pauses of a load that ticketcd slowed down look like outages, so such an outage says nothing beside another run's.
-    fn is_comparable(&self) -> bool {
-        let is_outage = || Access::ALL.iter().any(|access| Metric::Outage(*access).to_string() == self.metric);
-        !(self.doubts.contains(&Doubt::Slowed) && is_outage())
-    }
 }
 
 impl Figures {
@@ -125,17 +119,16 @@ impl Figures {
         Self(readings.into_iter().filter_map(stored).collect())
     }
 
-    /// A metric's figure, if it was measured and can be compared between runs.
+    /// A metric's figure, if it was measured.
     pub fn get(&self, metric: Metric, phase: &Period) -> Option<&Figure> {
         let name = metric.to_string();
         let stored = self.0.iter().find(|stored| stored.metric == name && stored.scope.phase == *phase)?;
-        stored.is_comparable().then_some(&stored.figure)
+        Some(&stored.figure)
     }
 
     /// The same for every metric of the whole load, each with its name.
     pub fn of_whole_load(&self) -> impl Iterator<Item = (&str, &Figure)> {
-        let comparable = self.0.iter().filter(|stored| stored.scope.phase.is_steady() && stored.is_comparable());
-        comparable.map(|stored| (stored.metric.as_str(), &stored.figure))
+        self.0.iter().filter(|stored| stored.scope.phase.is_steady()).map(|stored| (stored.metric.as_str(), &stored.figure))
     }
 }
 

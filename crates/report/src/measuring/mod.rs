@@ -69,6 +69,7 @@ pub(crate) mod sale_points;
 pub(crate) mod sale_states;
 pub mod series;
 pub mod settling;
+pub mod short_pauses;
 pub(crate) mod space_alarm;
 pub(crate) mod spans;
 pub(crate) mod spool;

@@ -75,12 +75,6 @@ impl SaleResult {
     }
 }
 
-/// When the last ticket's sale was stored, if every ticket was sold.
-pub(crate) fn stock_gone(tickets: &TicketSales) -> Option<Nanos> {
-    let last_stored = tickets.curve.last()?.at;
-    is_stock_gone(tickets).then_some(last_stored)
-}
-
 fn is_stock_gone(tickets: &TicketSales) -> bool {
     tickets.stock > 0 && tickets.sold >= tickets.stock
 }

@@ -148,7 +148,7 @@ impl Statistics {
         self.reliance.observe(event, class, step.as_ref());
         self.resources.observe(event);
         self.downtime.observe(event);
-        self.outages.observe(event, step.as_ref(), &self.calls, &self.timeline);
+        self.outages.observe(event, step.as_ref(), &self.timeline);
         self.concurrency.observe(event, step.as_ref());
         self.attempts.observe(event, step.as_ref());
         if let Some(step) = &step {
@@ -243,7 +243,6 @@ impl Statistics {
         }
         self.sales = self.sales.sorted().collect();
         self.timeline.sold_out = self.sold_out(tickets);
-        self.timeline.stock_gone = tickets.and_then(sale::stock_gone);
         self.totals = Some(self.load());
     }
 

@@ -71,9 +71,6 @@ pub struct FaultResult {
     /// The same in full, whichever fault was the cause, as objectives and comparisons use it. None if it equals `availability`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability_during: Option<AvailabilityResult>,
-    /// Why the clients saw a much longer write outage than the fault is charged with, if they did.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stall: Option<String>,
     /// Failed operations for which this fault is the likeliest cause. No operation is counted under two faults.
     pub failed_operations: Option<u64>,
     /// Operations that were never sent, because every client was busy while it was active or just after it was healed.
@@ -106,9 +103,7 @@ pub struct FaultResult {
 impl FaultResult {
     /// What a step achieved, and what keeps a fault from showing what it was meant to.
     pub(crate) fn remarks(&self) -> impl Iterator<Item = &str> {
-        [self.step_summary(), self.sale_point.as_deref(), self.stall.as_deref(), self.trouble.as_deref(), self.why_untested()]
-            .into_iter()
-            .flatten()
+        [self.step_summary(), self.sale_point.as_deref(), self.trouble.as_deref(), self.why_untested()].into_iter().flatten()
     }
 
     pub(crate) fn step_summary(&self) -> Option<&str> {
@@ -197,8 +192,6 @@ pub struct Timeline {
     pub(crate) ramp_ups: BTreeMap<Nanos, RampUp>,
     /// From when there was nothing left to sell, if the load went on beyond that. It is known once all events are observed.
     pub(crate) sold_out: Option<Nanos>,
-    /// When etcd stored the sale of the last ticket. Its buyer may learn of that much later, even after the load.
-    pub(crate) stock_gone: Option<Nanos>,
     /// When the last event was.
     pub last: Nanos,
 }

@@ -3,7 +3,7 @@
 use itertools::Itertools as _;
 
 use crate::deciding::statement::coverage::fault_names;
-use crate::facts::faults::{Fault, Faults, FaultsOfKind, Pause};
+use crate::facts::faults::{Fault, Faults, FaultsOfKind};
 use crate::measuring::availability::Outage;
 use crate::measuring::fault_kinds::FaultKindResult;
 use crate::numbers::{count, counted, counted_were, milliseconds, seconds};
@@ -83,7 +83,7 @@ pub(crate) fn fault_table(faults: &Faults<'_>, shown: FaultColumns) -> Table {
 }
 
 pub(crate) fn write_outage(fault: &Fault<'_>) -> Option<String> {
-    fault.cost?.writes.map_or_else(|| Some("none sent".to_owned()), Pause::length)
+    Some(fault.cost?.writes.map_or_else(|| "none sent".to_owned(), Outage::length))
 }
 
 /// What a short summary says instead of a long table. `None` if the table is short, or a fault had trouble that needs explaining.
@@ -103,7 +103,7 @@ pub(crate) fn kind_table(faults: &Faults<'_>) -> Table {
             Some(totals.kind.in_words()),
             Some(count(totals.injected)),
             totals.leader_outage.map(Outage::length),
-            write_outage.and_then(Pause::length),
+            write_outage.map(Outage::length),
             totals.worst_fault.map(|number| number.to_string()),
             totals.recovery.map(|recovery| recovery.figure().in_cell()),
             Some(count(totals.failed_operations)),

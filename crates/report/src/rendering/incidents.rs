@@ -43,10 +43,9 @@ fn election(&Election { leader, predecessor, at_seconds, term }: &Election<'_>) 
 pub(crate) fn outage(facts: Facts<'_>) -> Option<String> {
     let availability = facts.availability()?;
     let whose = if availability.is_of_web_shop { "between the shop and etcd, " } else { "" };
-    let slowed = if availability.was_slowed { "; etcd's outages may have been shorter, because ticketcd slowed the load down" } else { "" };
     let operations = availability.failed_operations.map(|failed| counted(failed, "operation"));
     let operations = operations.map(|failed| format!(" (an operation can send several requests, and {failed} failed)")).unwrap_or_default();
-    Some(format!("{whose}{}{operations}{slowed}", availability.whole.sentence()))
+    Some(format!("{whose}{}{operations}", availability.whole.sentence()))
 }
 
 #[cfg(test)]

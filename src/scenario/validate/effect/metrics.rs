@@ -1,8 +1,7 @@
 //! Whether a load can yield the metric of an objective. Otherwise the objective could neither be met nor stop the load.
 
-use ticketcd_base::settings::metric::{Access, Metric, Timed};
+use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_base::settings::problem::{Checked, Problem};
-use ticketcd_base::settings::types::ReadMode;
 use ticketcd_history::annotation::Purpose;
 
 use super::Sender;
@@ -51,12 +50,6 @@ fn lack(scenario: &Scenario, sender: Sender, metric: Metric) -> Option<String> {
         }
         Metric::GrantsPerSecond => (has(Purpose::Acquire), "it needs the workload `coordination` with `hold`"),
         Metric::Capacity => (sender != Sender::Program && load.arrivals.is_search(), "only `ticketcd capacity` searches for the rate"),
-        Metric::Outage(Access::Read) => match workload {
-            Some(Workload::Kv(kv)) => {
-                (kv.read == ReadMode::Linearizable && sends(scenario, &["range", "list"]), "the load has no linearizable reads")
-            }
-            _ => return None,
-        },
         _ => return None,
     };
     (!is_there).then(|| lack.to_owned())

@@ -131,7 +131,8 @@ fn an_objective_needs_a_load_that_yields_its_metric() {
     ] {
         assert!(with(command, name, metric).unwrap_err().contains("cannot be measured"), "{name}: {metric}");
     }
-    assert!(loaded(Run, "kv", &["load.workload.kv.only=put"]).unwrap().abort_if("outage.read.max>1s").is_err());
+    // The probe sends reads even if the load does not.
+    loaded(Run, "kv", &["load.workload.kv.only=put"]).unwrap().abort_if("outage.read.max>1s").unwrap();
     with(Exec, "exec", "txn.response.p99").unwrap();
     with(Exec, "exec-web", "purchase.sold.response.p99").unwrap();
 }

@@ -16,7 +16,7 @@ use super::reading::{Observers, Record};
 use super::run::Run;
 use crate::deciding::result::TicketsResult;
 use crate::deciding::{capacity, long_run, objectives};
-use crate::measuring::availability::{AvailabilityResult, LoadAvailability};
+use crate::measuring::availability::LoadAvailability;
 use crate::measuring::coverage::Coverage;
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::drivers::DriverResult;
@@ -37,9 +37,6 @@ use crate::measuring::statistics::{LoadResult, Statistics};
 use crate::measuring::upgrade::{self, UpgradeStepResult};
 use crate::measuring::watchers::WatchersResult;
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
-
-/// A shorter stall of the clients needs no remark.
-const STALL_SECONDS_MIN: f64 = 0.1;
 
 /// What happened in a run. A field without a comment becomes the field of the same name in the result.
 pub(super) struct Measurements {
@@ -229,7 +226,7 @@ fn load(run: &Run<'_>, statistics: &Statistics, settling: Option<&Settling>) -> 
         steady_state: settling.and_then(Settling::state),
         slow_start: settling.and_then(|settling| settling.slow_start(statistics)),
         connections: statistics.connections.result(),
-        interruptions: window.as_ref().map(|window| statistics.resources.drivers.interruptions(window)).unwrap_or_default(),
+        interruptions: window.as_ref().map(|window| statistics.resources.drivers.interruptions_of_any_length(window)).unwrap_or_default(),
         ..statistics.load()
     }
 }
@@ -253,7 +250,6 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
             start_seconds: fault.from.map(|from| timeline.seconds(from)),
             end_seconds: fault.until.map(|until| timeline.seconds(until)),
             without_sales_seconds: fault.from.and_then(|from| series::without_sales(&statistics.sales, from, fault.until)),
-            stall: stall(own_share[index].as_ref(), in_full[index].as_ref(), statistics),
             trouble: trouble(fault, statistics),
             ..fault.described.clone()
         }
@@ -270,16 +266,6 @@ fn trouble(fault: &FaultHistory, statistics: &Statistics) -> Option<String> {
         return fault.described.trouble.clone();
     }
     Some(format!("the run {} before the fault could begin", if statistics.interrupted { "was interrupted" } else { "ended" }))
-}
-
-/// Clients that all wait at a cut-off member see an outage, although the majority would have served them.
-fn stall(own_share: Option<&AvailabilityResult>, in_full: Option<&AvailabilityResult>, statistics: &Statistics) -> Option<String> {
-    let seen = in_full?.write_outage?;
-    let charged_seconds = own_share?.write_outage.map_or(0.0, |outage| outage.seconds);
-    let is_much_longer = seen.seconds >= 2.0 * charged_seconds && seen.seconds - charged_seconds >= STALL_SECONDS_MIN;
-    (is_much_longer && statistics.outages.is_mostly_stranded(&seen, &statistics.timeline)).then(|| {
-        format!("no write succeeded for {}, while requests were stuck at members that had been cut off", seen.figure().with_unit())
-    })
 }
 
 fn tickets(sales: &TicketSales, timeline: &Timeline) -> TicketsResult {

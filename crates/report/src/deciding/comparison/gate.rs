@@ -17,7 +17,7 @@ use super::side::{Run, Side};
 use super::{Comparison, Difference, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject, metric_of};
 use crate::deciding::matrix::{LEADER_SHARE_DIFFERENCE_MAX, leader_share, places_leader};
 use crate::deciding::result::RunVerdict;
-use crate::measuring::bottleneck::disturbance;
+use crate::measuring::bottleneck::{disturbance, is_disturbance_unknown};
 use crate::measuring::figure::Figure;
 use crate::measuring::settling::SteadyState;
 
@@ -112,6 +112,8 @@ pub enum GateReason {
     DriverInterrupted,
     /// Other programs disturbed the run.
     Disturbed,
+    /// It could not be measured whether other programs disturbed the run.
+    MachineUnmeasured,
     /// The run's rate had not settled.
     Unsettled,
     /// The matrix lacks some of its runs.
@@ -202,6 +204,9 @@ fn check_run(run: &Run, subject: GateSubject, is_forced: bool) -> GateCheck {
         Unknown | Invalid | ProgramFailed => (GateOutcome::Undecided, verdict),
         _ if !is_forced && disturbance(&result.resources, result.members.len()).is_some() => {
             (GateOutcome::Undecided, GateReason::Disturbed)
+        }
+        _ if !is_forced && is_disturbance_unknown(&result.resources, result.members.len()) => {
+            (GateOutcome::Undecided, GateReason::MachineUnmeasured)
         }
         _ if !is_forced && result.load.steady_state.is_some_and(|state| state != SteadyState::Reached) => {
             (GateOutcome::Undecided, GateReason::Unsettled)

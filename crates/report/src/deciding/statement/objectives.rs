@@ -73,6 +73,7 @@ impl fmt::Display for Judged<'_> {
             let is_near_limit = with_unit(figure.value, self.unit) == with_unit(limit, self.unit);
             let least = if is_near_limit { describe(figure.value) } else { with_unit(figure.shown(), self.unit) };
             match figure.range() {
+                _ if matches!(figure.precision, Precision::Unprobed { .. }) => figure.with_unit(),
                 _ if !figure.is_lower_bound() => least,
                 [_, most] if most >= limit => format!("at least {least}"),
                 [_, most] if describe(most) == least => least,
@@ -161,6 +162,9 @@ fn explain_unknown(precision: &Precision) -> Option<String> {
             let bounds =
                 [Some(*above_ms).filter(|ms| *ms > 0.0), *at_most_ms].into_iter().flatten().map(|ms| format!("{ms}ms")).join(" or ");
             ("etcd's histogram is no more precise than that".to_owned(), format!("use {bounds} as the bound"))
+        }
+        Precision::Unprobed { .. } => {
+            ("this run had no probe, so the figure includes the clients' own waits".to_owned(), "repeat the run".to_owned())
         }
         Precision::AtLeast(unfinished) | Precision::UpTo { unfinished, .. } => return explain_unfinished(unfinished),
         Precision::Operations { unmeasured, without_refusals, .. } if unmeasured.lower_bounds().is_none() => {

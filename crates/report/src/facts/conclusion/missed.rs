@@ -160,7 +160,7 @@ mod tests {
     fn disturbed(leaderless_seconds: f64) -> RunResult {
         let mut result = RunResult::default();
         result.resources.host = Some(HostResources { processors: 2.0, busy_percent: 40.0, ..HostResources::default() });
-        let leader_outage = Some(Outage { start_seconds: 1.0, seconds: leaderless_seconds, is_lower_bound: false });
+        let leader_outage = Some(Outage { start_seconds: 1.0, seconds: leaderless_seconds, ..Outage::default() });
         let availability = Some(AvailabilityResult { leader_outage, ..AvailabilityResult::default() });
         result.faults = vec![FaultResult { availability, ..FaultResult::default() }];
         (result.load.offered, result.load.achieved, result.load.seconds) = (10, 10, 1.0);

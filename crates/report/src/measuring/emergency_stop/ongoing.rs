@@ -1,7 +1,8 @@
 //! The outages that are going on right now.
 //!
-//! `outages` measures them afterwards, when it knows how each one ended. This has to decide at once, so it counts only the time in which
-//! a request of the load was waiting or had failed. A load that is merely idle is never stopped.
+//! `outages` measures them afterwards, when it knows how each one ended. This has to decide at once, so it counts from the last success
+//! of the probe or the load. A user's program has no probe and may be idle, so only the time counts in which one of its requests was
+//! waiting or had failed.
 
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::{Access, Metric};
@@ -10,7 +11,7 @@ use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 
 use crate::measuring::leadership::LeadershipLog;
-use crate::measuring::outages::{access, is_about_request};
+use crate::measuring::outages::{access, access_of_probe, is_about_request};
 use crate::measuring::traffic::Origin;
 use crate::measuring::windows::SECOND;
 
@@ -34,6 +35,8 @@ pub(super) struct OngoingOutages {
 #[derive(Default)]
 struct Service {
     is_used: bool,
+    /// Whether the probe keeps asking for it, so that it is never idle.
+    is_probed: bool,
     in_flight: u64,
     /// Whether a request has failed since the last success.
     is_failing: bool,
@@ -61,6 +64,13 @@ impl OngoingOutages {
         match event {
             Event::Invoke(invoke) => self.invoked(invoke),
             Event::Return(returned) => self.returned(returned),
+            Event::OutageProbe(probe) if probe.succeeded => {
+                let service = &mut self.services[access_of_probe(probe) as usize];
+                service.is_used = true;
+                service.is_probed = true;
+                service.unserved_since = Some(probe.done);
+                self.led_at = probe.done;
+            }
             _ => {}
         }
     }
@@ -91,7 +101,7 @@ impl OngoingOutages {
             own.is_failing |= *outcome != CallOutcome::lost();
             return;
         }
-        for service in self.services.iter_mut().filter(|service| service.in_flight == 0 && !service.is_failing) {
+        for service in self.services.iter_mut().filter(|service| !service.is_probed && service.in_flight == 0 && !service.is_failing) {
             service.unserved_since = None;
         }
     }

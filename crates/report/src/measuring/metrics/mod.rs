@@ -140,13 +140,11 @@ impl<'run> Part<'run> {
     }
 
     fn outage(&self, access: Access) -> Measured {
-        let Statistics { outages, timeline, .. } = self.statistics;
-        let requests = outages.requests(Some(access), self.window);
+        let requests = self.statistics.outages.requests(Some(access), self.window);
         // A program that was idle throughout never waited, which does not show that the cluster was up.
         let outage = self.availability().outage(access).filter(|outage| outage.seconds > 0.0 || requests > 0);
         let outage = outage.ok_or(NotMeasured::NoRequestOf(access))?;
-        let caveat = if outages.is_mostly_stranded(&outage, timeline) { Some(Caveat::StrandedClients) } else { self.overlap() };
-        Ok(Figure { caveat, ..outage.figure().based_on(requests) })
+        Ok(Figure { caveat: self.overlap(), ..outage.figure().based_on(requests) })
     }
 
     /// A resource, on the member that needed most of it. A member that could not be measured may have needed more.

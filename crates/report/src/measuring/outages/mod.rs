@@ -1,38 +1,36 @@
-//! Measures the availability of the load from the timestamps of its own requests.
+//! Measures outages: the times from one successful request of a kind to the next.
 //!
-//! An outage is the time from one successful request of a kind to the next. While no request of that kind is in flight or has failed, a
-//! success of the other kind ends it too: a shop that is sold out writes nothing, and is not down. No outage can be measured that is shorter
-//! than the time between two requests of the load.
+//! The probe sends both kinds at a steady pace, so its gaps are etcd's outages. A success of the load ends a gap too, since it proves as much.
+//! Without the probe, a gap also contains the times in which the load's clients waited for a lost request or sent nothing, so it is only an
+//! upper bound. While no request of its kind is in flight or has failed, a success of the other kind then ends it too.
 //!
 //! Once a fault has begun that can stop the quorum, only a request that was sent after that moment ends the outage that it causes. A
 //! request that was sent earlier can still end the outage of an earlier fault.
 //!
-//! While every request of ticketcd's own load hangs at a member that was partitioned from the majority, it is the load that waits, not etcd: see
-//! `stranded`. Nor is it an outage if ticketcd itself is not running, or holds all purchases back: see `own_pauses`.
+//! It is not an outage if ticketcd itself is not running: see `own_pauses`.
 //!
-//! A user's program may be idle. Its outage begins with the first request that it sends after a success, unless a fault has silenced one
-//! that otherwise never pauses for a second: a client that cannot connect sends nothing.
+//! A user's program has no probe, because its own outage is what is tested. That begins with the first request that it sends after a
+//! success, unless a fault has silenced a program that otherwise never pauses for a second: a client that cannot connect sends nothing.
 
 mod leaderless;
 mod own_pauses;
 mod service;
-mod stranded;
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
-use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::outage_probe::OutageProbe;
 use ticketcd_history::request::Request;
 
 use self::own_pauses::OwnPauses;
 use self::service::{Disruptions, Gap, Service, Success};
-use self::stranded::Stranded;
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
-use crate::measuring::calls::{Call, CallStep, OpenCalls};
+use crate::measuring::calls::{Call, CallStep};
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
 use crate::measuring::intervals::INTERVALS_MAX;
 use crate::measuring::spool::Spool;
@@ -58,16 +56,14 @@ pub(crate) struct Outages {
     /// By worker, the waits that ended without success. If the operation then succeeds, its client gave up on purpose.
     ended_waits: FxHashMap<u32, FailedAttempt>,
     retried: u64,
-    stranded: Stranded,
     own_pauses: OwnPauses,
     /// When the load sent its first request.
     pub(crate) first_sent: Option<Nanos>,
     is_of_program: bool,
     /// Whether a request was in flight, or had just failed, when the load ended.
     was_waiting_at_end: bool,
-    is_load_over: bool,
-    /// When the writes were sent that were retried after the load and have not succeeded. One that succeeds says nothing about the load.
-    unserved_retries: FxHashMap<CallId, Nanos>,
+    /// When the probe's last request ended.
+    probed_until: Nanos,
     /// Whether the load sends requests only when it likes, as a program or a class does.
     pub(crate) may_idle: bool,
 }
@@ -87,39 +83,28 @@ struct Context<'run> {
     timeline: &'run Timeline,
     load: Window,
     disruptions: Disruptions,
-    /// When the load was stranded although the majority had a leader. Ascending.
-    stranded: Vec<Gap>,
-    /// When ticketcd was not running, or held all purchases back. Ascending.
+    /// When ticketcd was not running. Ascending.
     own_pauses: Vec<Gap>,
     /// A program's longest pause between successes, by [`Access`].
     longest_pauses: [Option<Nanos>; 2],
 }
 
 impl Outages {
-    /// `calls` and `timeline` must have observed this event already.
-    pub(crate) fn observe(&mut self, event: &Event, step: Option<&CallStep<'_>>, calls: &OpenCalls, timeline: &Timeline) {
+    /// `timeline` must have observed this event already.
+    pub(crate) fn observe(&mut self, event: &Event, step: Option<&CallStep<'_>>, timeline: &Timeline) {
         self.own_pauses.observe(event);
         if let Some(step) = step {
             self.observe_call(step, timeline);
         }
         match event {
             Event::Phase(began) if began.phase == Phase::LoadOver => {
-                self.is_load_over = true;
                 self.was_waiting_at_end = self.services.iter().any(Service::ends_unserved);
             }
             Event::Program(_) => {
                 self.is_of_program = true;
                 self.may_idle = true;
             }
-            Event::Fault(FaultEvent {
-                at,
-                stage: FaultStage::Injected { .. } | FaultStage::Assessed(_) | FaultStage::Healed { .. },
-                ..
-            }) => {
-                let of_load = calls.iter().filter(|call| call.class.origin.needs_service()).map(|call| &call.invoke);
-                let needing_consensus: Vec<&Invoke> = of_load.filter(|invoke| self.access_of(invoke).is_some()).collect();
-                self.stranded.follow(timeline, *at, &needing_consensus);
-            }
+            Event::OutageProbe(probe) => self.observe_probe(probe, timeline),
             Event::QueryClosed(query) => {
                 if let Some(wait) = self.ended_waits.remove(&query.worker)
                     && !query.responded
@@ -131,6 +116,20 @@ impl Outages {
         }
     }
 
+    fn observe_probe(&mut self, probe: &OutageProbe, timeline: &Timeline) {
+        self.probed_until = self.probed_until.max(probe.done);
+        if !probe.succeeded {
+            return;
+        }
+        let service = &mut self.services[access_of_probe(probe) as usize];
+        service.is_probed = true;
+        if timeline.began(Phase::Measurement).is_some_and(|origin| probe.done >= origin) {
+            let success = Success { sent: probe.sent, done: probe.done };
+            service.record_success(success);
+            self.with_quorum.record_success(success);
+        }
+    }
+
     fn observe_call(&mut self, step: &CallStep<'_>, timeline: &Timeline) {
         match step {
             CallStep::Sent { invoke, class, dropped } => {
@@ -138,21 +137,16 @@ impl Outages {
                     self.begin_request(invoke);
                 }
                 if let Some(dropped) = dropped {
-                    self.end_request(dropped, invoke.sent);
+                    self.end_request(dropped);
                 }
             }
             CallStep::Returned { call, returned } => {
-                self.end_request(call, returned.done);
+                self.end_request(call);
                 if call.class.origin.needs_service()
                     && let Some(origin) = timeline.began(Phase::Measurement)
                     && returned.done >= origin
                 {
                     self.count_response(&call.invoke, returned, origin, timeline.began(Phase::LoadOver));
-                }
-                // After a failure, only a success shows that the outage is over.
-                let is_idle = self.services.iter().all(|service| service.in_flight == 0 && !service.is_failing);
-                if is_idle && call.class.origin.needs_service() {
-                    self.own_pauses.begin_idling(returned.done);
                 }
             }
         }
@@ -172,23 +166,15 @@ impl Outages {
         let Some(access) = self.access_of(invoke) else { return };
         let service = &mut self.services[access as usize];
         service.in_flight += 1;
-        if !self.is_load_over {
-            service.last_sent = service.last_sent.max(invoke.sent);
-        } else if access == Access::Write {
-            self.unserved_retries.insert(invoke.id, invoke.sent);
-        }
         if self.may_idle {
             service.record_waiting(invoke.sent);
         }
-        self.stranded.begin(invoke);
-        self.own_pauses.end_idling(invoke.sent);
     }
 
-    fn end_request(&mut self, call: &Call, at: Nanos) {
+    fn end_request(&mut self, call: &Call) {
         if call.class.origin.needs_service()
             && let Some(access) = self.access_of(&call.invoke)
         {
-            self.stranded.end(&call.invoke, at);
             self.services[access as usize].in_flight -= 1;
         }
     }
@@ -229,15 +215,13 @@ impl Outages {
         if is_ok {
             let success = Success { sent: invoke.sent, done };
             own.record_success(success);
-            self.unserved_retries.remove(&invoke.id);
-            self.stranded.succeeded(done);
             self.with_quorum.record_success(success);
             if self.may_idle && own.in_flight > 0 {
                 own.record_waiting(done);
             }
             self.services
                 .iter_mut()
-                .filter(|other| other.in_flight == 0 && !other.is_failing)
+                .filter(|other| !other.is_probed && other.in_flight == 0 && !other.is_failing)
                 .for_each(|other| other.record_success(success));
         }
     }
@@ -259,17 +243,6 @@ impl Outages {
         self.measure(window, &self.context(timeline, Charge::InFull))
     }
 
-    /// Whether the clients spent most of an outage at members that were cut off. The fault table may then show less than this outage.
-    pub(crate) fn is_mostly_stranded(&self, outage: &Outage, timeline: &Timeline) -> bool {
-        let since_start = |time: Gap| (timeline.seconds(time.began).max(outage.start_seconds), timeline.seconds(time.ended));
-        // Its length leaves out ticketcd's own pauses.
-        let pauses = self.own_pauses.between_faults(timeline).into_iter().map(since_start);
-        let lengthen = |end: f64, (began, ended): (f64, f64)| if began < end { end + (ended - began).max(0.0) } else { end };
-        let end = pauses.fold(outage.start_seconds + outage.seconds, lengthen);
-        let overlap = |(began, ended): (f64, f64)| ended.min(end) - began;
-        self.stranded.times().map(since_start).any(|time| overlap(time) > outage.seconds / 2.0)
-    }
-
     /// The availability during each fault of the plan; none for a fault that was not injected.
     pub(crate) fn by_fault(&self, timeline: &Timeline, charge: Charge) -> Vec<Option<AvailabilityResult>> {
         let context = self.context(timeline, charge);
@@ -279,13 +252,8 @@ impl Outages {
     fn context<'run>(&self, timeline: &'run Timeline, charge: Charge) -> Context<'run> {
         let (load, disruptions) = (timeline.load().unwrap_or_default(), Disruptions::new(timeline));
         let longest_pause = |service: &Service| if self.may_idle { service.longest_pause(&load, timeline, &disruptions) } else { None };
-        let leaderless = self.leaderless_times(&load, timeline, &disruptions).unwrap_or_default();
-        // Whether a program finds its way to the majority is part of what is tested.
-        let is_excused = charge == Charge::Share && !self.is_of_program;
-        let stranded = self.stranded.times().filter(|_| is_excused).flat_map(|time| time.without(&leaderless));
-        let stranded = stranded.filter(|time| time.length() > 0).collect();
-        let own_pauses = self.own_pauses.all(timeline, &leaderless);
-        Context { charge, stranded, own_pauses, longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
+        let longest_pauses = self.services.each_ref().map(longest_pause);
+        Context { charge, own_pauses: self.own_pauses.between_faults(timeline), longest_pauses, timeline, load, disruptions }
     }
 
     fn measure(&self, window: &Window, context: &Context<'_>) -> AvailabilityResult {
@@ -324,48 +292,48 @@ impl Outages {
         self.failed.range(window.from..until).chain(self.ended_waits.values().copied()).filter(belongs).count() as u64
     }
 
-    /// The longest gap between the successful requests of one kind. None if the load sent no such request in the window.
+    /// The longest gap between the successful requests of one kind. None if no such request was sent in the window.
     fn outage(&self, access: Access, window: &Window, context: &Context<'_>) -> Option<Outage> {
-        let Context { timeline, load, disruptions, longest_pauses, stranded, .. } = context;
+        let service = &self.services[access as usize];
+        if service.is_probed {
+            return Some(self.probed_outage(service, window, context));
+        }
+        let outage = self.outage_of_load(access, window, context)?;
+        Some(Outage { is_upper_bound: !self.is_of_program, ..outage })
+    }
+
+    fn probed_outage(&self, service: &Service, window: &Window, context: &Context<'_>) -> Outage {
+        let Context { load, disruptions, .. } = context;
+        let from = if window.fault.is_some() { service.widen(window, load, disruptions).0 } else { window.from };
+        // The probe outlasts the load, so an outage that does too is followed to its end.
+        let is_followed = window.fault.is_some() || window.until >= load.until;
+        let seen_end = if is_followed { service.next_proof(window.until, disruptions) } else { Some(window.until) };
+        let until = seen_end.unwrap_or(self.probed_until.max(window.until));
+        let gaps = service.gaps(from, until, disruptions).filter(|gap| gap.ended >= window.from && gap.began <= window.until);
+        // A run that is stopped abandons the probe's last requests, which does not begin an outage.
+        let is_open = seen_end.is_none() && service.next_proof(until.saturating_sub(TICK), disruptions).is_none();
+        longest_outage(gaps.map(|gap| self.own_pauses.trim(gap)), is_open, window, context)
+    }
+
+    fn outage_of_load(&self, access: Access, window: &Window, context: &Context<'_>) -> Option<Outage> {
+        let Context { timeline, load, disruptions, longest_pauses, .. } = context;
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
-        let until = until.min(load.until).min(end_of_charge(access, window, context).max(from));
-        // After the sell-out, the whole load's write outage comes from its reads, so the table of faults must show that outage too.
-        let is_shown_by_reads = context.charge == Charge::Share && window.fault.is_some() && window.is_sold_out(window.from);
-        let reads = if is_shown_by_reads { self.services[Access::Read as usize].requests(from, until) } else { 0 };
-        if service.requests(from, until) + reads == 0 {
+        let until = until.min(load.until);
+        if service.requests(from, until) == 0 {
             return None;
         }
         // A purchase script may be slow to start. A program's idle time is handled below.
         let from = self.first_sent.filter(|_| !self.may_idle).map_or(from, |first| from.max(first.min(until)));
         let waited = |gap| if self.may_idle { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
         let is_near = |gap: &Gap| gap.ended >= window.from && gap.began <= window.until;
-        let idle_from = match access {
-            Access::Write => self.end_of_writing(context).filter(|at| *at < until).map(|at| at.max(from)),
-            Access::Read => None,
-        };
-        let all_gaps = || {
-            let idle = idle_from.into_iter().flat_map(|at| self.with_quorum.gaps(at, until, disruptions));
-            service.gaps(from, idle_from.unwrap_or(until), disruptions).chain(idle)
-        };
-        let last_service = if idle_from.is_some() { &self.with_quorum } else { service };
-        // What is left of a gap without its stranded times may lie outside the window.
-        let if_near = |part: Gap| if is_near(&part) || stranded.is_empty() { part } else { Gap { ended: part.began, ..part } };
-        let gaps = || all_gaps().filter(is_near).map(waited).flat_map(|gap| gap.without(stranded)).map(if_near);
+        let gaps = || service.gaps(from, until, disruptions).filter(is_near).map(waited);
         if until < load.until {
             return Some(longest_outage(gaps(), false, window, context));
         }
         let (earlier, last) = gaps().enumerate().last()?;
-        let (last, is_open) = if last.ended < until { (last, false) } else { self.follow_last_gap(last_service, last, context) };
+        let (last, is_open) = if last.ended < until { (last, false) } else { self.follow_last_gap(service, last, context) };
         Some(longest_outage(gaps().take(earlier).chain([last]), is_open, window, context))
-    }
-
-    /// A sold-out shop may have nothing more to write, so a write that failed last is never followed by one that succeeds. Returns when the
-    /// cluster was first shown to be up after the sell-out and the last write. From then on, any success ends a write outage.
-    fn end_of_writing(&self, context: &Context<'_>) -> Option<Nanos> {
-        let sold_out = context.timeline.sold_out.or(context.timeline.stock_gone)?;
-        let last_write = self.unserved_retries.values().copied().fold(self.services[Access::Write as usize].last_sent, Nanos::max);
-        self.with_quorum.first_proof_after(sold_out.max(last_write), &context.disruptions)
     }
 
     /// The shortest gap that is more than a pause between two requests. It follows from what was sent and not from what succeeded, so
@@ -424,13 +392,6 @@ impl Outages {
     }
 }
 
-/// After the sell-out, the only writes are those that still hang at a member. A fault that left the quorum alone is not charged with that.
-fn end_of_charge(access: Access, window: &Window, context: &Context<'_>) -> Nanos {
-    let leaves_quorum = window.fault.is_some_and(|fault| !context.timeline.faults[fault].can_stop_quorum);
-    let is_excused = access == Access::Write && context.charge == Charge::Share && leaves_quorum;
-    context.timeline.sold_out.filter(|sold_out| is_excused && *sold_out > window.from).unwrap_or(Nanos::MAX)
-}
-
 /// The longest of the gaps in a window, without ticketcd's own pauses. If the last gap `is_open`, its end was not seen.
 fn longest_outage(
     gaps: impl Iterator<Item = Gap>,
@@ -446,7 +407,7 @@ fn longest_outage(
         // Another fault may have taken the last gap over.
         is_lower_bound = is_open && charged.is_some_and(|charged| charged.ended == gap.ended);
     }
-    Outage { start_seconds: timeline.seconds(longest.began), seconds: length(&longest) as f64 / 1e9, is_lower_bound }
+    Outage { start_seconds: timeline.seconds(longest.began), seconds: length(&longest) as f64 / 1e9, is_lower_bound, is_upper_bound: false }
 }
 
 /// The part of a gap that a fault is charged with, where faults overlap. A fault that cannot stop the quorum leaves the gap to one
@@ -485,6 +446,10 @@ pub(super) fn is_about_request(outcome: &CallOutcome) -> bool {
     outcome.api_error().is_some() || outcome.cause() == Some(Cause::NotElected)
 }
 
+pub(super) fn access_of_probe(probe: &OutageProbe) -> Access {
+    if probe.is_write { Access::Write } else { Access::Read }
+}
+
 pub(super) fn access(request: &Request) -> Option<Access> {
     if request.may_write() {
         return Some(Access::Write);
@@ -492,5 +457,7 @@ pub(super) fn access(request: &Request) -> Option<Access> {
     request.is_linearizable().then_some(Access::Read)
 }
 
+#[cfg(test)]
+mod probe_tests;
 #[cfg(test)]
 mod tests;

@@ -1,23 +1,18 @@
-//! The times in which ticketcd itself kept the load from sending requests: it was not running, as after Ctrl-Z or while its machine was
-//! suspended, or it was holding all purchases back for a fault.
+//! The times in which ticketcd itself was not running, as after Ctrl-Z or while its machine was suspended.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 
-use itertools::Itertools as _;
 use ticketcd_history::Nanos;
 use ticketcd_history::driver::Paused;
-use ticketcd_history::event::{Event, FaultEvent, FaultStage};
-use ticketcd_history::fault::FaultEffect;
+use ticketcd_history::event::Event;
 use ticketcd_history::metrics::HostSample;
 
 use super::service::Gap;
+use crate::measuring::short_pauses::is_short;
 use crate::measuring::windows::{SECOND, Timeline};
 
-/// A shorter time without a request is too short to be taken for an outage.
-const IDLE_MIN: Nanos = SECOND / 50;
-
-/// A hold is recorded when it is over, so this many idle times are remembered. That is more than fit into the longest hold.
-const IDLE_TIMES_MAX: usize = 1_000;
+/// The probe sends its requests 20 ms apart. If it sends none for this long, it was not running.
+const PROBE_SILENCE_MIN: Nanos = 3 * SECOND / 50;
 
 #[derive(Default)]
 pub(super) struct OwnPauses {
@@ -28,51 +23,30 @@ pub(super) struct OwnPauses {
     sampled: Vec<Gap>,
     /// The time of the last sample, and how many microseconds the sampler had overslept by then.
     last_sample: Option<(Nanos, u64)>,
-    /// Since when the load has had no request in flight.
-    idle_since: Option<Nanos>,
-    /// The latest of the times without a request in flight, ascending.
-    idle: VecDeque<Gap>,
-    /// The idle times that were due to a hold, ascending.
-    held: Vec<Gap>,
+    /// The stretches in which the probe kept its pace: when it sent their first and their last request.
+    probed: BTreeMap<Nanos, Nanos>,
 }
 
 impl OwnPauses {
     pub(super) fn observe(&mut self, event: &Event) {
         match event {
             Event::DriverSample(_) => self.has_drivers = true,
-            Event::Paused(Paused { from, until, driver: None }) => self.recorded.push(Gap { began: *from, ended: *until }),
+            Event::Paused(pause @ Paused { from, until, driver: None }) if !is_short(pause) => {
+                self.recorded.push(Gap { began: *from, ended: *until });
+            }
             Event::Host(sample) => self.observe_sample(sample),
-            Event::Fault(FaultEvent {
-                at,
-                stage: FaultStage::Effect(FaultEffect::SaleReached { held: held @ 1.., .. } | FaultEffect::HeldInVain { held }),
-                ..
-            }) => self.observe_hold(Gap { began: at.saturating_sub(*held), ended: *at }),
+            Event::OutageProbe(probe) => self.observe_probe(probe.sent),
             _ => {}
         }
     }
 
-    /// The last request that was in flight has succeeded.
-    pub(super) fn begin_idling(&mut self, at: Nanos) {
-        self.idle_since.get_or_insert(at);
-    }
-
-    pub(super) fn end_idling(&mut self, at: Nanos) {
-        let Some(began) = self.idle_since.take() else { return };
-        if at.saturating_sub(began) >= IDLE_MIN {
-            self.idle.push_back(Gap { began, ended: at });
-        }
-        if self.idle.len() > IDLE_TIMES_MAX {
-            self.idle.pop_front();
-        }
-    }
-
-    fn observe_hold(&mut self, hold: Gap) {
-        // The purchases may not have been released yet.
-        if let Some(began) = self.idle_since.filter(|began| *began < hold.ended) {
-            self.idle.push_back(Gap { began, ended: hold.ended });
-            self.idle_since = Some(hold.ended);
-        }
-        self.held.extend(self.idle.drain(..).filter(|idle| idle.ended > hold.began));
+    /// Requests are recorded when they end, so one may join two stretches.
+    fn observe_probe(&mut self, sent: Nanos) {
+        let earlier = self.probed.range(..=sent).next_back().filter(|(_, last)| sent < last.saturating_add(PROBE_SILENCE_MIN));
+        let (first, last) = earlier.map_or((sent, sent), |(first, last)| (*first, sent.max(*last)));
+        let later = self.probed.range(sent.saturating_add(1)..sent.saturating_add(PROBE_SILENCE_MIN)).next().map(|(first, _)| *first);
+        let last = later.and_then(|later| self.probed.remove(&later)).unwrap_or(last);
+        self.probed.insert(first, last);
     }
 
     fn observe_sample(&mut self, sample: &HostSample) {
@@ -85,17 +59,36 @@ impl OwnPauses {
         }
     }
 
-    /// In ascending order. A pause during a fault is left out, because it would hide that fault's outage.
+    /// A gap without a silence of the probe at its beginning or its end, since nothing shows that etcd was down then. A silence in its
+    /// middle stays, because requests went unanswered on both sides of it.
+    pub(super) fn trim(&self, mut gap: Gap) -> Gap {
+        if gap.length() < PROBE_SILENCE_MIN / 2 {
+            return gap;
+        }
+        if let Some(silence) = self.silence_after(gap.began)
+            && silence.began < gap.ended.min(gap.began.saturating_add(PROBE_SILENCE_MIN))
+        {
+            gap.began = silence.ended.min(gap.ended);
+        }
+        if let Some(silence) = self.silence_after(gap.ended.saturating_sub(PROBE_SILENCE_MIN).max(gap.began))
+            && silence.began < gap.ended
+        {
+            gap.ended = silence.began.max(gap.began);
+        }
+        gap
+    }
+
+    /// The first silence of the probe that ends after a moment.
+    fn silence_after(&self, at: Nanos) -> Option<Gap> {
+        let (_, began) = self.probed.range(..=at).next_back()?;
+        let (ended, _) = self.probed.range(at.saturating_add(1)..).next()?;
+        Some(Gap { began: *began, ended: *ended })
+    }
+
+    /// The long pauses in ascending order. A pause during a fault is left out, because it would hide that fault's outage.
     pub(super) fn between_faults(&self, timeline: &Timeline) -> Vec<Gap> {
         let is_calm = |pause: &Gap| !self.has_drivers && timeline.active(pause.began, pause.ended).next().is_none();
         let pauses = if self.recorded.is_empty() { &self.sampled } else { &self.recorded };
         pauses.iter().copied().filter(is_calm).collect()
-    }
-
-    /// The pauses between faults and the holds, in ascending order. A hold does not excuse a time in which the cluster had no leader.
-    pub(super) fn all(&self, timeline: &Timeline, leaderless: &[Gap]) -> Vec<Gap> {
-        let pauses = self.between_faults(timeline);
-        let holds = self.held.iter().flat_map(|hold| hold.without(leaderless)).flat_map(|hold| hold.without(&pauses));
-        holds.filter(|hold| hold.length() > 0).chain(pauses.iter().copied()).sorted_by_key(|pause| pause.began).collect()
     }
 }

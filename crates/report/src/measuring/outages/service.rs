@@ -29,7 +29,7 @@ impl Gap {
     }
 
     /// The parts of this gap outside `others`, which must be ascending. A gap that they cover leaves an empty part.
-    pub(super) fn without(self, others: &[Self]) -> impl Iterator<Item = Self> {
+    fn without(self, others: &[Self]) -> impl Iterator<Item = Self> {
         let first = others.partition_point(|other| other.ended <= self.began);
         let overlapping = others[first..].iter().take_while(move |other| other.began < self.ended);
         let cuts = overlapping.flat_map(move |other| [other.began.max(self.began), other.ended.min(self.ended)]);
@@ -76,8 +76,8 @@ pub(super) struct Service {
     /// How many ended, with any outcome, by tick.
     ended: Spool<(u64, u64)>,
     pub(super) in_flight: u64,
-    /// When the latest one was sent, up to the end of the load.
-    pub(super) last_sent: Nanos,
+    /// Whether the probe has had a request of this kind served. A store that rejects them all is measured by the load alone.
+    pub(super) is_probed: bool,
     /// Whether one has failed since the last success.
     pub(super) is_failing: bool,
 }
@@ -104,8 +104,7 @@ impl Service {
     /// From the last success before a window to the first after it, or to the ends of the load.
     pub(super) fn widen(&self, window: &Window, load: &Window, disruptions: &Disruptions) -> (Nanos, Nanos) {
         let before = self.served.range(..=window.from).rfind(|success| disruptions.is_proof(success));
-        let after = self.served.range(window.until..).find(|success| disruptions.is_proof(success));
-        (before.map_or(load.from, |success| success.done), after.map_or(load.until, |success| success.done))
+        (before.map_or(load.from, |success| success.done), self.next_proof(window.until, disruptions).unwrap_or(load.until))
     }
 
     /// When the gap that was open at a moment ended, if a request that had been sent by then ended it.
@@ -114,9 +113,9 @@ impl Service {
         (next.sent < at).then_some(next.done)
     }
 
-    /// When the first request succeeded that was sent after a moment, and that proves the cluster to be up.
-    pub(super) fn first_proof_after(&self, at: Nanos, disruptions: &Disruptions) -> Option<Nanos> {
-        let proof = self.served.range(at..).find(|success| success.sent >= at && disruptions.is_proof(success))?;
+    /// The first moment from `at` on at which a success proves the cluster to be up.
+    pub(super) fn next_proof(&self, at: Nanos, disruptions: &Disruptions) -> Option<Nanos> {
+        let proof = self.served.range(at..).find(|success| disruptions.is_proof(success))?;
         Some(proof.done)
     }
 

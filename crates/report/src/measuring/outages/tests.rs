@@ -3,7 +3,7 @@ use ticketcd_history::annotation::QueryClosed;
 use ticketcd_history::call::CallId;
 use ticketcd_history::driver::Paused;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
-use ticketcd_history::fault::{FaultEffect, FaultTarget, Leadership, ProcessOperation, TargetRole};
+use ticketcd_history::fault::{Leadership, ProcessOperation};
 use ticketcd_history::metrics::HostSample;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Put, Range, Response, ResponseBody};
@@ -12,34 +12,34 @@ use super::*;
 use crate::measuring::statistics::Statistics;
 use crate::testing::done_to;
 
-const MILLISECOND: Nanos = 1_000_000;
+pub(super) const MILLISECOND: Nanos = 1_000_000;
 
-fn put() -> Request {
+pub(super) fn put() -> Request {
     Request::Put(Put::default())
 }
 
-fn get() -> Request {
+pub(super) fn get() -> Request {
     Request::Range(Range::default())
 }
 
-fn ok() -> CallOutcome {
+pub(super) fn ok() -> CallOutcome {
     CallOutcome::Ok(Response { revision: 7, body: ResponseBody::Put { prev_kv: None }, member_id: 1, raft_term: 2 })
 }
 
-fn timeout() -> CallOutcome {
+pub(super) fn timeout() -> CallOutcome {
     CallOutcome::Unknown { code: CallOutcome::TIMEOUT.to_owned(), message: String::new() }
 }
 
 /// A load of ten seconds. Times are in milliseconds.
 #[derive(Default)]
-struct Load {
-    events: Vec<(Nanos, Event)>,
+pub(super) struct Load {
+    pub(super) events: Vec<(Nanos, Event)>,
     faults: u32,
     may_idle: bool,
 }
 
 impl Load {
-    fn call(&mut self, request: Request, (sent, done): (u64, u64), outcome: CallOutcome, retried: bool) {
+    pub(super) fn call(&mut self, request: Request, (sent, done): (u64, u64), outcome: CallOutcome, retried: bool) {
         let id = CallId { worker: self.events.len() as u32, sequence: 1 };
         let invoke = Invoke { id, member: MemberIndex(0), sent: sent * MILLISECOND, purpose: Purpose::Put, orders: Vec::new(), request };
         self.events.push((sent, Event::Invoke(invoke)));
@@ -47,16 +47,16 @@ impl Load {
     }
 
     /// A request that succeeds every 10 ms, from the first moment to the last.
-    fn serve(&mut self, request: fn() -> Request, first: u64, last: u64) {
+    pub(super) fn serve(&mut self, request: fn() -> Request, first: u64, last: u64) {
         (first..=last).step_by(10).for_each(|done| self.call(request(), (done - 2, done), ok(), false));
     }
 
-    fn fault(&mut self, from: u64, until: u64) {
+    pub(super) fn fault(&mut self, from: u64, until: u64) {
         self.fault_on(&[0], from, until);
     }
 
     /// A fault on these members, injected while m1 leads.
-    fn fault_on(&mut self, members: &[u8], from: u64, until: u64) {
+    pub(super) fn fault_on(&mut self, members: &[u8], from: u64, until: u64) {
         let leader = Some(Leadership { member: MemberIndex(0), term: 2 });
         let injected = FaultStage::Injected { members: members.iter().copied().map(MemberIndex).collect(), actions: Vec::new(), leader };
         let healed = FaultStage::Healed { actions: Vec::new(), recovered_after: 0 };
@@ -67,7 +67,7 @@ impl Load {
     }
 
     /// Every 200 ms, three members report a leader (1 to 3) and their applied term, or do not respond.
-    fn report(&mut self, first: u64, last: u64, leader: Option<(u64, u64)>) {
+    pub(super) fn report(&mut self, first: u64, last: u64, leader: Option<(u64, u64)>) {
         for (at, member) in (first..=last).step_by(200).flat_map(|at| (0..3).map(move |member| (at, member))) {
             let member_id = u64::from(member) + 1;
             let status = leader.map(|(leader_id, raft_term)| MemberStatus { member_id, leader_id, raft_term, ..MemberStatus::default() });
@@ -80,7 +80,7 @@ impl Load {
         (first..=last).step_by(10).for_each(|done| self.call(put(), (done.saturating_sub(1_000), done), ok(), false));
     }
 
-    fn statistics(mut self) -> Statistics {
+    pub(super) fn statistics(mut self) -> Statistics {
         self.events.push((10_000, Event::Ended(Ended { at: 10_000 * MILLISECOND, interrupted: false, stopped: None })));
         for (at, phase) in [(0, Phase::Measurement), (10_000, Phase::LoadOver)] {
             self.events.push((at, Event::Phase(PhaseBegan { phase, at: at * MILLISECOND })));
@@ -94,7 +94,7 @@ impl Load {
 }
 
 /// The outages of writes and of reads in milliseconds, and the failed requests. For a fault, they are its share in the table.
-fn figures(statistics: &Statistics, window: &str) -> (Option<u64>, Option<u64>, u64) {
+pub(super) fn figures(statistics: &Statistics, window: &str) -> (Option<u64>, Option<u64>, u64) {
     let timeline = &statistics.timeline;
     let window = timeline.windows().into_iter().find(|candidate| candidate.name == window.into()).unwrap();
     let result = statistics.outages.measure(&window, &statistics.outages.context(timeline, Charge::Share));
@@ -170,7 +170,7 @@ fn neither_a_retried_attempt_nor_an_error_of_the_api_is_a_failed_request() {
     load.call(put(), (10_300, 10_301), refused("election: not leader"), false);
     let statistics = load.statistics();
     let availability = statistics.outages.of_load(&statistics.timeline).unwrap();
-    assert_eq!(availability.sentence(), "longest: linearizable reads 10 ms; no request failed because of an outage, 1 retried");
+    assert_eq!(availability.sentence(), "longest: linearizable reads ≤10 ms; no request failed because of an outage, 1 retried");
 }
 
 fn load_of_program() -> Load {
@@ -198,7 +198,7 @@ fn a_busy_program_that_a_fault_silences_has_an_outage() {
 }
 
 /// The longest time without a leader, in milliseconds.
-fn without_leader(statistics: &Statistics, window: &str) -> Option<u64> {
+pub(super) fn without_leader(statistics: &Statistics, window: &str) -> Option<u64> {
     let window = statistics.timeline.windows().into_iter().find(|candidate| candidate.name == window.into()).unwrap();
     statistics.outages.in_window(&window, &statistics.timeline).leader_outage.map(|outage| (outage.seconds * 1e3).round() as u64)
 }
@@ -421,59 +421,17 @@ fn no_outage_begins_before_the_first_request() {
     assert_eq!(["steady", "during fault 1"].map(|window| figures(&statistics, window).0), [Some(300); 2]);
 }
 
-/// One client writes through m1, which is partitioned from 2 s to 4 s. Its request hangs there until it times out at 5 s.
-fn stranded_client(leader: u64) -> Load {
-    let mut load = Load::default();
-    let target = FaultTarget::Isolate(TargetRole::Minority);
-    let planned = FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true, miss: None };
-    load.events.push((0, Event::Fault(FaultEvent { fault: 0, at: 0, stage: planned })));
-    load.report(0, 1_999, Some((leader, 2)));
-    load.serve(put, 10, 1_990);
-    load.fault(2_000, 4_000);
-    load.call(put(), (1_995, 5_000), timeout(), false);
-    load.serve(put, 5_050, 9_990);
-    load
-}
-
-/// The write outage in the fault table, and the one that an objective sees.
-fn write_outages_ms(load: Load) -> [f64; 2] {
-    let statistics = load.statistics();
-    let of_table = statistics.outages.by_fault(&statistics.timeline, Charge::Share).remove(0).unwrap();
-    let of_load = statistics.outages.of_load(&statistics.timeline).unwrap().whole;
-    [of_table, of_load].map(|availability| (availability.write_outage.unwrap().seconds * 1e3).round())
-}
-
 #[test]
-fn a_client_that_hangs_in_the_minority_counts_for_objectives_but_not_against_the_partition() {
-    let mut load = stranded_client(2);
-    load.report(2_000, 9_999, Some((2, 2)));
-    assert_eq!(write_outages_ms(load), [10.0, 3_060.0]);
-}
-
-#[test]
-fn a_program_that_hangs_in_the_minority_is_out_of_service() {
-    let mut load = stranded_client(2);
-    load.report(2_000, 9_999, Some((2, 2)));
-    load.events.extend(load_of_program().events);
-    assert!(write_outages_ms(load).iter().all(|outage| *outage > 3_000.0));
-}
-
-#[test]
-fn a_request_that_the_majority_leaves_waiting_is_an_outage() {
-    let mut load = stranded_client(2);
-    load.report(2_000, 9_999, Some((2, 2)));
-    load.call(put(), (3_000, 4_500), ok(), false);
-    let Some((_, Event::Invoke(invoke))) = load.events.iter_mut().nth_back(1) else { panic!("no request") };
-    invoke.member = MemberIndex(1);
-    assert_eq!(write_outages_ms(load)[0], 1_500.0);
-}
-
-#[test]
-fn the_time_without_a_leader_is_an_outage_wherever_the_clients_hang() {
-    let mut load = stranded_client(1);
-    load.report(2_200, 3_199, None);
-    load.report(3_200, 9_999, Some((2, 3)));
-    assert_eq!(write_outages_ms(load)[0], 1_210.0);
+fn an_outage_without_the_probe_is_an_upper_bound_unless_it_is_a_programs_own() {
+    for (mut load, expected) in [(Load::default(), "≤3.1 s"), (load_of_program(), "3.1 s")] {
+        load.serve(put, 10, 1_990);
+        load.fault(2_000, 4_000);
+        load.call(put(), (1_995, 5_000), timeout(), false);
+        load.serve(put, 5_060, 9_990);
+        let statistics = load.statistics();
+        let cost = statistics.outages.by_fault(&statistics.timeline, Charge::Share).remove(0).unwrap();
+        assert_eq!(cost.write_outage.unwrap().length(), expected);
+    }
 }
 
 #[test]
@@ -510,64 +468,6 @@ fn a_silent_leader_still_leads_while_a_majority_follows_it() {
         statistics.outages.of_load(&statistics.timeline).unwrap().whole.leader_outage.unwrap().seconds.round()
     };
     assert_eq!([1, 2].map(without_leader), [0.0, 4.0]);
-}
-
-#[test]
-fn a_write_that_failed_after_the_last_sale_begins_no_outage() {
-    let mut load = Load::default();
-    load.serve(put, 10, 2_000);
-    load.call(put(), (1_990, 3_000), timeout(), false);
-    load.serve(get, 2_010, 5_000);
-    load.serve(get, 5_500, 10_000);
-    let mut statistics = load.statistics();
-    assert_eq!(figures(&statistics, "steady").0, Some(8_000));
-    statistics.timeline.sold_out = Some(2_001 * MILLISECOND);
-    assert_eq!(figures(&statistics, "steady").0, Some(500));
-}
-
-#[test]
-fn a_write_that_is_resent_after_a_sold_out_load_leaves_an_outage_open_unless_it_succeeds() {
-    let outage_if_retry_ends_with = |outcome: Option<CallOutcome>| {
-        let mut load = Load::default();
-        load.serve(put, 10, 9_700);
-        load.call(put(), (7_500, 10_500), timeout(), false);
-        load.serve(get, 9_710, 10_000);
-        load.call(put(), (10_510, 10_520), outcome.clone().unwrap_or_else(ok), false);
-        if outcome.is_none() {
-            load.events.pop();
-        }
-        let mut statistics = load.statistics();
-        statistics.timeline.sold_out = Some(9_701 * MILLISECOND);
-        statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap()
-    };
-    assert_eq!([Some(ok()), Some(timeout()), None].map(|outcome| outage_if_retry_ends_with(outcome).is_lower_bound), [false, true, true]);
-}
-
-#[test]
-fn writes_that_keep_failing_after_the_last_sale_are_an_outage() {
-    let mut load = Load::default();
-    load.serve(put, 10, 2_000);
-    load.serve(get, 2_010, 10_000);
-    for sent in [3_000, 5_000, 7_000] {
-        load.call(put(), (sent, sent + 5), timeout(), false);
-    }
-    let mut statistics = load.statistics();
-    statistics.timeline.sold_out = Some(2_001 * MILLISECOND);
-    let outage = figures(&statistics, "steady").0.unwrap();
-    assert!((4_000..4_100).contains(&outage), "{outage}");
-}
-
-#[test]
-fn the_sell_out_does_not_cut_an_outage_in_two() {
-    let mut load = Load::default();
-    load.serve(put, 10, 2_000);
-    load.fault(2_005, 6_000);
-    load.call(put(), (1_990, 3_200), ok(), false);
-    load.serve(get, 4_400, 10_000);
-    let mut statistics = load.statistics();
-    statistics.timeline.sold_out = Some(3_201 * MILLISECOND);
-    let outage = figures(&statistics, "steady").0.unwrap();
-    assert!((2_400..2_500).contains(&outage), "{outage}");
 }
 
 #[test]
@@ -610,30 +510,6 @@ fn an_outage_counts_on_both_sides_of_a_pause_of_ticketcd() {
 }
 
 #[test]
-fn a_hold_for_the_next_fault_is_no_outage_unless_a_request_was_waiting_or_there_was_no_leader() {
-    let outage = |is_held: bool, has_waiting_write: bool, has_leader: bool| {
-        let mut load = Load::default();
-        load.serve(put, 10, 3_200);
-        load.serve(put, 4_410, 10_000);
-        load.fault_on(&[if has_leader { 1 } else { 0 }], 3_000, 4_300);
-        load.report(0, 3_200, Some((1, 2)));
-        load.report(3_400, 4_200, has_leader.then_some((1, 2)));
-        load.report(4_400, 10_000, Some(if has_leader { (1, 2) } else { (2, 3) }));
-        if has_waiting_write {
-            load.call(put(), (3_199, 4_405), ok(), false);
-        }
-        if is_held {
-            let stage = FaultStage::Effect(FaultEffect::HeldInVain { held: 1_200 * MILLISECOND });
-            load.events.push((4_409, Event::Fault(FaultEvent { fault: 1, at: 4_409 * MILLISECOND, stage })));
-        }
-        let statistics = load.statistics();
-        figures(&statistics, "during fault 1").0.unwrap()
-    };
-    assert_eq!([outage(true, false, true), outage(false, false, true), outage(true, true, true)], [10, 1_210, 1_205]);
-    assert!(outage(true, false, false) >= 1_000);
-}
-
-#[test]
 fn a_fault_is_not_charged_with_the_outage_before_it() {
     let mut load = Load::default();
     load.serve(put, 10, 3_000);
@@ -642,31 +518,6 @@ fn a_fault_is_not_charged_with_the_outage_before_it() {
     load.serve(put, 6_000, 10_000);
     let statistics = load.statistics();
     assert_eq!(["during fault 1", "during fault 2"].map(|window| figures(&statistics, window).0), [Some(3_000), Some(500)]);
-}
-
-#[test]
-fn a_hold_does_not_shorten_an_outage_in_which_writes_failed() {
-    let mut load = Load::default();
-    load.serve(put, 10, 3_000);
-    load.call(put(), (3_001, 4_000), timeout(), false);
-    load.serve(put, 6_000, 10_000);
-    let stage = FaultStage::Effect(FaultEffect::HeldInVain { held: 2_000 * MILLISECOND });
-    load.events.push((5_999, Event::Fault(FaultEvent { fault: 0, at: 5_999 * MILLISECOND, stage })));
-    assert_eq!(figures(&load.statistics(), "steady").0, Some(3_000));
-}
-
-#[test]
-fn a_write_that_hangs_at_a_follower_after_the_last_sale_is_not_its_outage() {
-    let mut load = Load::default();
-    load.report(0, 10_000, Some((1, 2)));
-    load.serve(put, 10, 2_000);
-    load.fault_on(&[1], 1_500, 6_000);
-    load.call(put(), (1_990, 4_990), timeout(), false);
-    load.call(put(), (4_991, 6_000), ok(), false);
-    load.serve(get, 2_010, 10_000);
-    let mut statistics = load.statistics();
-    statistics.timeline.sold_out = Some(2_001 * MILLISECOND);
-    assert_eq!(figures(&statistics, "during fault 1").0, Some(10));
 }
 
 #[test]

@@ -76,6 +76,9 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::Slowed => format!("ticketcd slowed {run} down to protect the cluster; repeat it with a lighter load"),
         GateReason::DriverInterrupted => format!("a process of {run} was frozen or lost; repeat it"),
         GateReason::Disturbed => format!("{run} was disturbed by other programs; use an idle machine, or pass --force"),
+        GateReason::MachineUnmeasured => {
+            format!("it is not known whether other programs disturbed {run}; if the machine was idle, pass --force")
+        }
         GateReason::Unsettled => format!("{run} reached no steady state; make it longer, or pass --force"),
         GateReason::RunsMissing => format!("the candidate {name} lacks some of its planned runs"),
         GateReason::OtherLeader => {

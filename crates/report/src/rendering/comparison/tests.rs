@@ -145,7 +145,7 @@ fn twenty_milliseconds_are_a_regression_that_a_gate_stops() {
 fn the_cost_of_each_fault_is_compared_and_has_an_outcome_from_six_runs_on() {
     let with_outage = |number: u64, seconds: f64| {
         let cost = |seconds: f64| AvailabilityResult {
-            write_outage: Some(Outage { start_seconds: 3.0, seconds: seconds + (number % 10) as f64 / 100.0, is_lower_bound: false }),
+            write_outage: Some(Outage { start_seconds: 3.0, seconds: seconds + (number % 10) as f64 / 100.0, ..Outage::default() }),
             ..AvailabilityResult::default()
         };
         let mut made = Made::new(number);
@@ -374,8 +374,10 @@ fn variants_of_a_matrix_may_differ_in_what_it_varied_and_in_nothing_else() {
 
 /// A run with a fault, and with this time without a leader.
 fn leaderless(number: u64, seconds: f64, is_lower_bound: bool) -> Made {
-    let whole =
-        AvailabilityResult { leader_outage: Some(Outage { start_seconds: 3.0, seconds, is_lower_bound }), ..AvailabilityResult::default() };
+    let whole = AvailabilityResult {
+        leader_outage: Some(Outage { start_seconds: 3.0, seconds, is_lower_bound, is_upper_bound: false }),
+        ..AvailabilityResult::default()
+    };
     let mut made = Made::new(number);
     made.result.availability = Some(LoadAvailability { whole, ..LoadAvailability::default() });
     made.result.faults = vec![FaultResult::default()];

@@ -120,7 +120,7 @@ fn columns(faults: &Faults<'_>) -> Vec<Column> {
         column(&format!("{}s in flight", unit.noun), &|fault| fault.in_flight.map(unit.count).map(count)),
         column("without leader", &|fault| fault.without_leader.map(Outage::length)),
         column("write outage", &write_outage),
-        column("read outage", &|fault| fault.cost?.reads?.length()),
+        column("read outage", &|fault| fault.cost?.reads.map(Outage::length)),
         column("shed operations", &|fault| (fault.shed_operations > 0).then(|| count(fault.shed_operations))),
     ];
     columns.into_iter().filter(|column| column.cells.iter().any(Option::is_some)).collect()

@@ -189,7 +189,7 @@ fn latency(facts: Facts<'_>) -> Option<Tile> {
 fn write_outage(facts: Facts<'_>) -> Option<Tile> {
     let (outage, began) = facts.availability()?.write_outage?;
     let remark = format!("as the clients saw it, from {}", seconds(began));
-    Some(Tile::new("Longest write outage", outage.length()?, remark).showing(Metric::Outage(Access::Write)))
+    Some(Tile::new("Longest write outage", outage.length(), remark).showing(Metric::Outage(Access::Write)))
 }
 
 fn watch_latency(facts: Facts<'_>) -> Option<Tile> {

@@ -26,7 +26,6 @@ use crate::measuring::orders::OrderCounts;
 use crate::rendering::findings::Verbosity;
 use crate::rendering::matrix::MatrixRow;
 use crate::rendering::summary;
-use crate::testing::figures;
 
 const LENGTH_MS: u64 = 4_000;
 /// The operations of `kv` (three mixes), `kubernetes`, `api` and the shop (two mixes).
@@ -207,18 +206,11 @@ fn statements_agree_and_less_evidence_never_meets_an_objective() {
 }
 
 #[test]
-fn the_pauses_of_a_load_that_ticketcd_slowed_down_make_an_outage_an_upper_bound() {
-    let shown = |for_leases| {
-        let mut history = History::lasting(1_000 * MS);
-        (0..100).for_each(|number| history.operation(Purpose::Put, [number * 10 * MS, (number * 10 + 1) * MS], Some(true)));
-        let impact = Impact { held_back: HeldBack { for_leases, ..HeldBack::default() }, ..Impact::default() };
-        history.events.push(Event::Impact(impact.into()));
-        let result = &history.into_run().report.result;
-        let text = summary::render_with(result, Verbosity::Verbose, Screen::plain(400));
-        assert!(text.contains("longest: writes"), "{text}");
-        [!text.contains("outages may have been shorter"), figures(result).contains_key("outage.write.max")]
-    };
-    assert_eq!([shown(0), shown(1)], [[true; 2], [false; 2]]);
+fn an_outage_of_a_run_without_the_probe_is_shown_as_an_upper_bound() {
+    let mut history = History::lasting(1_000 * MS);
+    (0..100).for_each(|number| history.operation(Purpose::Put, [number * 10 * MS, (number * 10 + 1) * MS], Some(true)));
+    let text = summary::render_with(&history.into_run().report.result, Verbosity::Verbose, Screen::plain(400));
+    assert!(text.contains("longest: writes ≤10 ms"), "{text}");
 }
 
 #[test]

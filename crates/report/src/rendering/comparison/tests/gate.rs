@@ -99,6 +99,26 @@ fn a_disturbed_run_is_judged_only_with_force() {
 }
 
 #[test]
+fn a_machine_that_was_not_measured_is_not_taken_for_a_quiet_one() {
+    let host = |busy_percent| Some(HostResources { processors: 2.0, busy_percent, own_cpu_percent: 20.0, ..HostResources::default() });
+    // The member reports no CPU time, so it is not known who kept the machine busy.
+    for (host, exit_code, words) in
+        [(None, 2, "it is not known whether"), (host(90.0), 2, "it is not known whether"), (host(15.0), 0, "passed")]
+    {
+        let candidate = [changed(2, |result| {
+            result.members = vec![MemberResult { name: "m1".to_owned(), id: "1".to_owned(), log: None, releases: Vec::new() }];
+            result.resources.host.clone_from(&host);
+        })];
+        let baseline = [changed(1, |result| {
+            result.members.clone_from(&candidate[0].result.members);
+            result.resources.host.clone_from(&host);
+        })];
+        expect(gated(&baseline, &candidate, &[P99], false), exit_code, words);
+        expect(gated(&baseline, &candidate, &[P99], true), 0, "passed");
+    }
+}
+
+#[test]
 fn an_unsettled_run_passes_only_with_force() {
     let rising = [changed(2, |result| result.load.steady_state = Some(crate::measuring::settling::SteadyState::Rising))];
     expect(gated(&[Made::new(1)], &rising, &[P99], false), 2, "no steady state");

@@ -34,7 +34,7 @@ fn result() -> RunResult {
         })
         .collect();
     let cost = AvailabilityResult {
-        write_outage: Some(Outage { start_seconds: 4.6, seconds: 1.3, is_lower_bound: false }),
+        write_outage: Some(Outage { start_seconds: 4.6, seconds: 1.3, ..Outage::default() }),
         failed_requests: 364,
         ..AvailabilityResult::default()
     };
