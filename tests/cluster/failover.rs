@@ -35,6 +35,8 @@ struct Run {
     calls: Vec<(Invoke, Return)>,
     /// The times in which a sample of the machine is missing, because ticketcd itself was not running.
     stalls: Vec<Range<Nanos>>,
+    /// When the probe's writes succeeded.
+    probed: Vec<Nanos>,
 }
 
 impl Run {
@@ -50,7 +52,13 @@ impl Run {
         let result = serde_json::from_slice(&std::fs::read(RunDir::new(&out).result()).unwrap()).unwrap();
         let (calls, sampled) = calls_and_samples(&out);
         let stalls = sampled.into_iter().tuple_windows().filter(|(from, until)| until - from >= 2_000_000_000);
-        Self { result, summary: output.stdout, calls, stalls: stalls.map(|(from, until)| from..until).collect() }
+        Self {
+            result,
+            summary: output.stdout,
+            calls,
+            stalls: stalls.map(|(from, until)| from..until).collect(),
+            probed: probed_writes(&out),
+        }
     }
 
     /// The moment the given number of seconds after the first fault was injected.
@@ -80,6 +88,14 @@ fn calls_and_samples(directory: &Path) -> (Vec<(Invoke, Return)>, Vec<Nanos>) {
         }
     }
     (calls, sampled)
+}
+
+fn probed_writes(directory: &Path) -> Vec<Nanos> {
+    let acknowledged = |event| match event {
+        Event::OutageProbe(probe) if probe.is_write && probe.succeeded => Some(probe.done),
+        _ => None,
+    };
+    HistoryReader::open(&RunDir::new(directory).history()).unwrap().map(Result::unwrap).filter_map(acknowledged).collect()
 }
 
 fn is_ok(returned: &Return) -> bool {
@@ -216,6 +232,8 @@ fn without_any_member_requests_wait_for_their_timeout_and_the_outage_misses_its_
 
     let acknowledged = run.calls.iter().filter(|(invoke, returned)| invoke.request.may_write() && is_ok(returned));
     let mut moments: Vec<Nanos> = acknowledged.map(|(_, returned)| returned.done).collect();
+    // The probe is served before the clients are, because they wait between their attempts to connect.
+    moments.extend(&run.probed);
     moments.sort_unstable();
     let (began, ended) = moments.iter().copied().tuple_windows().max_by_key(|(began, ended)| ended - began).unwrap();
     // A stall of the machine outside the fault is not charged to etcd.

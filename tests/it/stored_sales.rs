@@ -51,7 +51,7 @@ fn requests_that_hang_beyond_the_sell_out_leave_the_outage_of_an_old_run_unknown
 #[test]
 fn orders_that_time_out_in_a_partition_belong_to_it() {
     let summary = summary("timeouts-in-partition", 3);
-    assert_says(&summary, &["26 of 45 operations (58%", "1 partition follower m1 5 1 84 ms 26"]);
+    assert_says(&summary, &["26 of 45 operations (58%", "1 partition follower m1 5 1 ≤84 ms 26"]);
     assert!(!summary.contains("not due to a fault"), "{summary}");
 }
 

@@ -188,7 +188,7 @@ fn latency(facts: Facts<'_>) -> Option<Tile> {
 
 fn write_outage(facts: Facts<'_>) -> Option<Tile> {
     let (outage, began) = facts.availability()?.write_outage?;
-    let remark = format!("as the clients saw it, from {}", seconds(began));
+    let remark = format!("from {}", seconds(began));
     Some(Tile::new("Longest write outage", outage.length(), remark).showing(Metric::Outage(Access::Write)))
 }
 

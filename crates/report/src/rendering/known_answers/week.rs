@@ -97,7 +97,7 @@ fn the_report_of_a_week_is_exact_and_small_and_shows_what_drifted() {
         "The median memory of m1 and m3 was steady at 200 MiB.",
         "The median database size of m1, m2 and m3 was steady at 64 MiB.",
         "The p99 latency of put, away from faults, rose from 5.0 ms to 9.0 ms.",
-        "kill 1,008 – 100.0 s 1501 9.0 s 1,008",
+        "kill 1,008 – ≤100.0 s 1501 9.0 s 1,008",
     ] {
         assert!(words.contains(expected), "{expected:?} is not in {text}");
     }

@@ -119,7 +119,7 @@ fn the_verdict_and_its_cause_come_before_the_tiles_and_the_timeline() {
         "<strong>violation</strong>",
         "was charged twice.",
         "<div class=\"errors\"><dt>Error rate</dt><dd>18%",
-        "1.3 s<small>as the clients saw it, from 24.6 s",
+        "1.3 s<small>from 24.6 s",
         "id=\"findings\"",
         "An order was bought more than once.",
         "id=\"timeline\"",
