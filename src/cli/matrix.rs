@@ -133,6 +133,9 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
             check_same_faults(first.get_or_insert_with(|| scenario.clone()), &scenario)?;
         }
         let lines = flags.fit(&mut scenario)?;
+        if let Some(Err(problem)) = flags.ranked_by.map(|metric| scenario.measures(metric)) {
+            return Err(Failure::Usage(format!("--metric: {}", [problem.message].into_iter().chain(problem.help).join("; "))));
+        }
         // Nearly always every run gets the same: that is noted once.
         if noted != lines {
             lines.iter().for_each(|line| note_wrapped(line));
@@ -218,7 +221,11 @@ pub(super) async fn run_matrix(
 ) -> Result<Exit, Failure> {
     let (name, seed) = runs.first().map(|run| (run.scenario.name.clone(), run.seed)).unwrap_or_default();
     let labels = runs.iter().map(|run| label(run, &variants, repetitions)).collect();
-    let matrix = MatrixResult { variants, ..MatrixResult::new(name, seed, repetitions, labels) };
+    let matrix = MatrixResult {
+        variants,
+        metric: flags.ranked_by.map(|metric| metric.to_string()),
+        ..MatrixResult::new(name, seed, repetitions, labels)
+    };
     let policy = Policy { name: "matrix", jobs: 1, stops_after: |_| false, is_quiet: false, repeats: false, compares: true, budget: None };
     let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
     // Reasons quote what an etcd wrote.

@@ -67,13 +67,17 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
             }
             rescale(&mut run.scenario)?;
         }
+        let ranked_by = recorded.named_metric();
         // The runs of one variant are not the whole suite, so they cannot verify a build.
         return match recorded.verification.filter(|_| variant.is_none()) {
             Some(verification) => {
                 verify::run_plan(runs, recorded.repetitions, verification.restarted(), verify::policy(None, None), &flags, &args.judged)
                     .await
             }
-            None => matrix::run_matrix(runs, recorded.variants, recorded.repetitions, &flags, &args.judged).await,
+            None => {
+                let flags = RunFlags { ranked_by, ..flags };
+                matrix::run_matrix(runs, recorded.variants, recorded.repetitions, &flags, &args.judged).await
+            }
         };
     }
     let info = run.read_info().map_err(|error| Failure::Usage(format!("cannot rerun {}: {error}", directory.display())))?;

@@ -5,6 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use clap::ValueHint;
 use clap::builder::{Resettable, Str};
 use itertools::Itertools as _;
+use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::terminal::{Screen, note};
 
 use crate::run::{self, RunOptions};
@@ -33,9 +34,16 @@ pub(super) struct Args {
     /// downloaded. With --endpoints, it also shows the members and what the run would write. On Kubernetes, it prints the manifests
     #[arg(long)]
     dry_run: bool,
+    /// Rank the variants of a matrix by this metric, such as fans.overtaken. `ticketcd scenario metrics` lists all metrics
+    #[arg(long)]
+    metric: Option<Metric>,
 }
 
-pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
+pub(super) async fn execute(mut args: Args) -> Result<Exit, Failure> {
+    if args.metric.is_some() && args.flags.run_count() == 1 {
+        return Err(Failure::usage("--metric ranks several runs; add --vary or --runs, or use --objective to judge a single run"));
+    }
+    args.flags.ranked_by = args.metric;
     if args.dry_run {
         return dry_run(&args.scenario, &args.flags, &args.judged).await;
     }

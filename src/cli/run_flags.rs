@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use clap::ValueHint;
 use clap::builder::PossibleValuesParser;
+use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::note;
 use ticketcd_client::etcd::{Endpoint, variables};
@@ -216,6 +217,9 @@ pub(super) struct RunFlags {
     pub changes: ScenarioFlags,
     #[command(flatten)]
     pub vary: VaryFlags,
+    // Only `run` has the flag `--metric`.
+    #[arg(skip)]
+    pub ranked_by: Option<Metric>,
     // What the command itself changes in the scenario. `--set` comes after it.
     #[arg(skip)]
     pub presets: Vec<Override>,

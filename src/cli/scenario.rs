@@ -77,6 +77,17 @@ const OF_MEMBERS: [(&str, &str); 3] = [
     ("members.commit.STATISTIC", "backend commit time; etcd recommends a p99 below 25 ms"),
 ];
 
+const OF_FATES: [(&str, &str); 6] = [
+    ("fans.OUTCOME.FIGURE", "one cell of the table, such as fans.sold_out.p99"),
+    ("  OUTCOME", "got_tickets, accepted, sold_out, refused or gave_up"),
+    ("  FIGURE", "count, p50, p99 or waited_over_bound"),
+    ("fans.waited_over_bound", "fans who waited longer than load.wait_bound"),
+    ("fans.overtaken", "fans who came in time, but lost their tickets to later fans"),
+    ("fans.charged_after_leaving", "fans who gave up, and whose order still went through"),
+];
+
+const OF_ORDERS: &str = "Any other sale has orders.OUTCOME.FIGURE, with the further outcome `failed`, and orders.waited_over_bound.";
+
 const BUCKETS: &str = "etcd reports fsync and commit times in buckets, so use 1ms, 2ms, 4ms, 8ms, 16ms and so on as bounds. An objective \
                        whose bound lies inside the measured bucket is unknown. These times have an exact mean, but no stddev.";
 
@@ -94,6 +105,9 @@ fn metrics() -> String {
         rows(&[("OPERATION", "depends on the workload:")], "  "),
         rows(&OPERATIONS, "               "),
         rows(&LATENCY_PARTS, "  "),
+        "\nWhat became of a crowd of fans, over the whole load:\n".to_owned(),
+        rows(&OF_FATES, "  "),
+        screen.wrapped("  ", OF_ORDERS),
         "\nWatch latency, from sending a write until a watch receives it:\n".to_owned(),
         rows(
             &[

@@ -151,7 +151,7 @@ impl Progress {
     #[must_use]
     pub fn with_totals(mut self, scenario: &Scenario, audit: AuditProgress) -> Self {
         self.state.skips_warm_up = scenario.load.warm_up.0.is_zero();
-        self.state.hides_rate = scenario.lesson.is_some();
+        self.state.hides_rate = scenario.lesson.is_some() || scenario.is_staged();
         Self { totals: Totals::new(scenario, audit), ..self }
     }
 

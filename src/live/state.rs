@@ -97,7 +97,7 @@ pub(super) struct State {
     pub(super) is_restoring: bool,
     /// Whether the warm-up has a length of zero. Its phase is recorded even then.
     pub(super) skips_warm_up: bool,
-    /// A class measures nothing.
+    /// A class measures nothing, and neither does a staged sale.
     pub(super) hides_rate: bool,
     /// Whether the load is a sale to ticketcd's own buyers.
     pub(super) is_sale: bool,

@@ -221,6 +221,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
             may_idle: scenario.has_rounds(),
             may_abort: scenario.objectives.iter().any(|objective| objective.abort),
         },
+        wait_bound: recorded.load.wait_bound.map(|bound| bound.0),
         names_buyers: scenario.has_rounds(),
         scenario_sha256: fingerprint(text),
         advice: recorded.advice(),

@@ -25,6 +25,11 @@ impl Scenario {
         self.load.fans.is_some() || self.load.ends_sold_out || self.faults.iter().any(ScheduledFault::waits_for_sale)
     }
 
+    /// Whether the sale gate may hold purchases back for a fault. It never holds a fan, and cannot reach the buyers of drivers.
+    pub fn is_staged(&self) -> bool {
+        self.load.fans.is_none() && self.load.drivers.is_none() && self.faults.iter().any(ScheduledFault::waits_for_sale)
+    }
+
     /// Whether a fault that is made for a program's instances also works on this scenario's buyers.
     pub fn can_hit_buyers(&self, inject: &Inject) -> bool {
         matches!(inject, Inject::LoseResponses(lose) if lose.0.target.0 == InstanceRole::All)

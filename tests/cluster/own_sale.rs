@@ -38,7 +38,7 @@ fn faults_come_at_their_shares_although_the_crowd_is_larger_than_the_hall() {
         "run sale --events 3 --tickets 200 --buyers 400 --fault 'kill follower at 25% for 100ms' --fault 'pause any at 75% for 300ms'";
     // A claim that times out may be applied later, and the gate allows for that only for a while.
     let output = command(&words(line)).set(&["load.timeout=10s"]).arg("--out").arg(out.path()).run();
-    output.expect_code(0).expect_unwrapped("200 of 200 sold").expect_unwrapped("ticketcd held purchases up to");
+    output.expect_code(0).expect_unwrapped("200 of 200 sold").expect_unwrapped("ticketcd holds purchases for its faults");
     let sold = seats_sold_at(out.path(), |event| match event {
         Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => Some(*at),
         _ => None,

@@ -54,7 +54,7 @@ fn thousands_of_transactions_meet_every_fault_and_the_summary_fits_one_screen() 
     assert!(2 * (result.load.sold + result.load.sold_out) > result.load.orders(), "{summary}");
 
     assert!(crate::support::undisturbed_lines(&summary) <= 24, "{summary}");
-    for label in ["Tickets", "Revenue", "Orders", "Throughput", "Latency", "Fault", "Untested", "Report"] {
+    for label in ["Tickets", "Revenue", "Throughput", "got tickets", "sold out", "Fault", "Untested", "Report"] {
         assert!(summary.contains(&format!("\n  {label} ")), "{label} is not in:\n{summary}");
     }
 }

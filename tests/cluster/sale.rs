@@ -152,9 +152,9 @@ mod alone {
         // The winner's response can show a sale before any collector does.
         assert!((6..=buyers_for_last_five as u64).contains(&counted("buyers")), "{} of {buyers_for_last_five}", counted("buyers"));
         output.expect_unwrapped(&format!("{} buyers raced for the last five seats", count(counted("buyers"))));
-        output
-            .expect_unwrapped("ticketcd held purchases up to ")
-            .expect_unwrapped(&format!("buyers resent {} transactions", count(resent as u64)));
+        output.expect_unwrapped("ticketcd holds purchases for its faults; for timings, use --fans");
+        assert!(result["faults"].as_array().unwrap().iter().any(|fault| fault["held_seconds"].is_number()), "{}", result["faults"]);
+        assert_eq!(result["load"]["resent_transactions"], resent);
         output.expect_unwrapped("leader pause, full restart or power loss.");
         assert_eq!(find_check(&result, "raft")["verdict"], "pass");
 

@@ -8,6 +8,7 @@ use clap::{CommandFactory as _, Parser as _};
 use insta::assert_snapshot;
 use ticketcd::cli::Cli;
 use ticketcd::scenario::types::Pinning;
+use ticketcd_base::settings::fate::{Demand, Fate};
 use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::period::Period;
 use ticketcd_base::terminal::Screen;
@@ -17,6 +18,7 @@ use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_report::availability::{AvailabilityResult, LoadAvailability, Outage};
 use ticketcd_report::bottleneck::{LimitKind, LimitResult};
 use ticketcd_report::build::describe;
+use ticketcd_report::fates::{FateRow, FateTable, Waits};
 use ticketcd_report::figure::Figure;
 use ticketcd_report::in_flight::InFlight;
 use ticketcd_report::latency::{Clock, LatencyLine, Statistic, Timed};
@@ -117,6 +119,20 @@ fn latency(phase: &str, count: u64, p50_ms: f64, max_ms: f64) -> LatencyLine {
     }
 }
 
+fn fates() -> FateTable {
+    let row = |fate, count, p50_ms, p99_ms, over_bound| {
+        let [p50, p99] = [p50_ms, p99_ms].map(|ms| Figure::exact(ms, Unit::Milliseconds));
+        FateRow { fate, count, waits: Some(Waits { p50, p99, over_bound: Figure::exact(over_bound, Unit::Count) }) }
+    };
+    let rows = vec![
+        row(Fate::GotTickets, 4_718, 3.8, 19.0, 12.0),
+        row(Fate::SoldOut, 1_158, 0.9, 1_100.0, 31.0),
+        row(Fate::GaveUp, 61, 84.0, 310.0, 0.0),
+        row(Fate::Failed, 63, 2.1, 1_160.0, 17.0),
+    ];
+    FateTable { of: Demand::Orders, wait_bound_ms: 1_000.0, rows, overtaken: None, charged_after_leaving: None }
+}
+
 /// A run of every kind of section: load, bottleneck, fault, latency, objective, checks, a note.
 fn whole_run() -> RunResult {
     let load = LoadResult {
@@ -160,6 +176,7 @@ fn whole_run() -> RunResult {
         shed_operations: 0,
         availability: Some(cost.clone()),
         in_flight: Some(InFlight { orders: 1_890, transactions: 1_204, requests: 1_777 }),
+        in_flight_peak: Some(InFlight { orders: 2_000, transactions: 1_650, requests: 2_000 }),
         requests_met: Some(3_410),
         untested: None,
         types_sold_out: 2,
@@ -198,6 +215,7 @@ fn whole_run() -> RunResult {
         exit_code: 0,
         tickets: Some(TicketsResult { stock: 90_000, sold: 7_713, types: 150, types_sold_out: 9, types_sold_out_in_faults: 2 }),
         load,
+        fates: Some(fates()),
         availability: Some(LoadAvailability { whole: cost, retried_requests: 4, ..LoadAvailability::default() }),
         limited_by: LimitResult { by: LimitKind::Disk, sentence: "the disk: WAL fsync takes 2.1 ms".to_owned(), also: Vec::new() },
         latency: vec![

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use ticketcd_report::RunResult;
+
 use crate::support::{ticketcd, unwrapped};
 
 /// Checks a stored sale, and returns its summary with single spaces between the words.
@@ -40,7 +42,20 @@ fn a_missed_objective_and_its_caveat_are_given_once() {
 
 #[test]
 fn the_load_after_the_sell_out_is_in_no_rate() {
-    assert_says(&summary("runs-on", 0), &["Orders 14 sold", "14 orders sold in 3.0 s", "5.0 s with nothing to sell: 247 more sold-out"]);
+    let summary = summary("runs-on", 0);
+    assert_says(&summary, &["Orders 261 = 14 sold + 247 sold out"]);
+    // This sale was staged, so only its result has the rate.
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/stored_sales/runs-on");
+    let result: RunResult = serde_json::from_str(&ticketcd(&["check", "--json"]).arg(directory).run().stdout).unwrap();
+    assert_eq!([result.load.rate_seconds(), result.load.seconds_after_sale()].map(f64::round), [3.0, 5.0]);
+    assert_eq!(result.load.purchases_per_second, 14.0 / result.load.rate_seconds());
+}
+
+#[test]
+fn an_old_run_that_held_purchases_has_no_timings() {
+    let summary = summary("timeouts-in-partition", 2);
+    assert_says(&summary, &["was not measured: a staged sale has no timings", "for timings, use --fans"]);
+    assert!(!summary.contains("Throughput") && !summary.contains("p50"), "{summary}");
 }
 
 #[test]
@@ -50,7 +65,7 @@ fn requests_that_hang_beyond_the_sell_out_leave_the_outage_of_an_old_run_unknown
 
 #[test]
 fn orders_that_time_out_in_a_partition_belong_to_it() {
-    let summary = summary("timeouts-in-partition", 3);
+    let summary = summary("timeouts-in-partition", 2);
     assert_says(&summary, &["26 of 45 operations (58%", "1 partition follower m1 5 1 ≤84 ms 26"]);
     assert!(!summary.contains("not due to a fault"), "{summary}");
 }
@@ -62,24 +77,24 @@ fn writes_between_two_faults_separate_their_outages() {
 
 #[test]
 fn an_outage_of_an_old_run_that_includes_a_hold_is_an_upper_bound() {
-    assert_says(&summary("hold-between-faults", 0), &["held purchases up to 1.2 s for fault 2", "1 kill follower m3 42 1 ≤1.2 s"]);
+    assert_says(&summary("hold-between-faults", 0), &["ticketcd holds purchases for its faults", "1 kill follower m3 42 1 ≤1.2 s"]);
 }
 
 #[test]
 fn a_slow_link_is_not_charged_with_the_outage_of_a_power_loss() {
     let summary = summary("fault-in-an-outage", 0);
-    assert_says(&summary, &["2 power loss all 3.9 s 53 ≤3.5 s 272", "272 failed", "includes 150 timeouts, but not 122 errors"]);
+    assert_says(&summary, &["2 power loss all 3.9 s 53 ≤3.5 s 272", "failed 272"]);
     assert_eq!(summary.matches("3.5 s").count(), 1, "{summary}");
 }
 
 #[test]
 fn an_outage_of_an_old_run_whose_buyers_all_wait_at_a_partitioned_member_is_an_upper_bound() {
-    assert_says(&summary("stranded-buyers", 3), &["minority m2 129 6 ≤1.0 s", "without them it was 1.0 s", "p99 ~1.0 s"]);
+    assert_says(&summary("stranded-buyers", 3), &["minority m2 129 6 ≤1.0 s", "for the others it was 1.0 s", "sold out 93"]);
 }
 
 #[test]
 fn an_objective_rounds_a_lower_bound_down_like_the_latency() {
-    assert_says(&summary("lock-waits", 3), &["purchase.response.p99 was at least 5.8 s", "max at least 5.8 s"]);
+    assert_says(&summary("lock-waits", 3), &["purchase.response.p99 was at least 5.8 s", "gave up 6 ≥5.8 s ≥5.8 s"]);
 }
 
 #[test]
@@ -89,7 +104,7 @@ fn a_freeze_of_ticketcd_is_no_outage() {
 
 #[test]
 fn orders_that_are_sold_after_ctrl_c_are_not_denied() {
-    assert_says(&summary("interrupted", 2), &["before any order of its measurement window was confirmed", "9 sold + 9 unfinished"]);
+    assert_says(&summary("interrupted", 2), &["before any order of its measurement window was confirmed", "got tickets 9", "unfinished 9"]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
+use ticketcd_base::settings::fate::Fate;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::Event;
@@ -102,6 +103,14 @@ fn counts(result: &RunResult) -> Rules {
     vec![
         ("the outcomes add up to the operations", (outcomes.due(), outcomes.ended()) == (load.offered, load.achieved)),
         ("the outcomes of orders add up to the orders", parts.iter().sum::<u64>() == load.orders() && orders.sold == load.sold),
+        (
+            "the rows of the outcomes add up to the crowd, or to the orders",
+            result.fates.as_ref().is_none_or(|fates| match result.crowd {
+                Some(crowd) => fates.total() == u64::from(crowd.fans),
+                None => fates.total() - fates.count(Fate::Shed) == load.orders(),
+            }),
+        ),
+        ("a staged sale has no latency", !result.is_staged || result.latency.is_empty()),
         ("failed orders are failed operations", orders.all_failed() <= outcomes.failed() && load.failed_operations == outcomes.failed()),
         ("no failure is counted twice", by_fault.max(load.failures.iter().map(|group| group.operations).sum()) <= outcomes.failed()),
         ("the rate of sales is their count over the duration", is_rate(load.purchases_per_second, load.sold_in_time())),

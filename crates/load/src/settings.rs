@@ -92,6 +92,10 @@ pub struct Load {
     pub keep_alive: KeepAlive,
     /// Timeout for each request.
     pub timeout: Span,
+    /// The summary counts the fans or orders that waited longer than this, and so do the metrics that end in `waited_over_bound`. The
+    /// default is "1s". It changes nothing in the load, and `time_scale` does not apply to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_bound: Option<Span>,
     /// Settings for queries. Allowed only if `mix` includes queries.
     pub queries: Queries,
     /// Settings for cancellations. Allowed only if `mix` includes cancellations.
@@ -135,6 +139,7 @@ impl Default for Load {
             only_members: Vec::new(),
             keep_alive: KeepAlive::default(),
             timeout: Span::milliseconds(2000),
+            wait_bound: None,
             queries: Queries::default(),
             cancellations: Cancellations::default(),
             watchers: Watchers::default(),

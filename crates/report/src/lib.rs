@@ -25,9 +25,9 @@ pub use deciding::statement::left_out::sentences as left_out_sentences;
 pub use deciding::{capacity, decide, expectation, flaws, objectives, program, result, spread, terms, verification, waivers};
 pub use measuring::{
     availability, bottleneck, configurations, coverage, coverage_points, disk_latency, distribution, emergency_stop, environment_failures,
-    failure_causes, failure_tally, failures, figure, figures, growth, in_flight, latency, leadership, member_figures, member_outages,
-    member_remarks, operations, orders, rate_search, resources, restores, rollback, sale, series, settling, short_pauses, statistics,
-    steps, upgrade, windows,
+    failure_causes, failure_tally, failures, fates, figure, figures, growth, in_flight, latency, leadership, member_figures,
+    member_outages, member_remarks, operations, orders, rate_search, resources, restores, rollback, sale, series, settling, short_pauses,
+    statistics, steps, upgrade, windows,
 };
 pub use rendering::{canary, comparison, drawing, ending, index, matrix, matrix_page, summary, synthetic, verification_text};
 // The module, and the function of the same name.

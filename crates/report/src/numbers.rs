@@ -35,6 +35,11 @@ pub fn milliseconds(value: f64) -> String {
     if value.round() >= 1_000.0 { format!("{:.1} s", value / 1_000.0) } else { format!("{} ms", rounded(value)) }
 }
 
+/// The length of a sale, which can be over in less than a tenth of a second: `41 ms`, `5.3 s`.
+pub(crate) fn sale_length(length_seconds: f64) -> String {
+    if length_seconds < 1.0 { milliseconds(length_seconds * 1e3) } else { seconds(length_seconds) }
+}
+
 /// A time from seconds: `1.4 s`, `2,934.8 s`, `2 h 5 min`, `7 d`.
 pub fn seconds(value: f64) -> String {
     if value > LONG_SECONDS { in_minutes(value) } else { format!("{} s", tenths(value)) }

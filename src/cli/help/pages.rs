@@ -47,7 +47,7 @@ pub(super) const FLAG_GROUPS: &[(&str, &[&str])] = &[
     ("Faults", &["fault", "faults", "no-faults", "skip-unavailable-faults"]),
     ("Verdict", &["objective", "waive", "fail-on-warnings", "expect"]),
     ("Stopping early", &["budget", "abort-if", "fail-fast"]),
-    ("Several runs", &["runs", "vary", "with"]),
+    ("Several runs", &["runs", "vary", "with", "metric"]),
     ("Output", &["out", "live", "json", "verbose"]),
     ("Cluster", &["etcd", "members", "peer-round-trip", "backend", "image", "etcd-flag", "etcd-config"]),
 ];

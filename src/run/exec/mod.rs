@@ -107,6 +107,8 @@ impl Exec {
         info.script_copies = None;
         // The program may compact past the proxy.
         info.testbed.records_every_compaction = false;
+        // A program that makes its own load does not pass the sale gate.
+        info.is_staged &= web_shop.is_some();
         info.program = Some(ProgramInfo { name, hashes_values: !scenario.program.record_values, web_shop });
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn describe(
         drivers: DriverInfo::sharing(scenario.load.clients(), scenario.load.drivers.unwrap_or(0)),
         pods: in_pod.map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
         program: None,
-        is_staged: false,
+        is_staged: scenario.is_staged(),
         skipped: draft.scenario().skipped.0.clone(),
     }
 }

@@ -45,6 +45,9 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
         return Err(Problem::new("load.types_max", format!("{} is more than dataset.ticket_types, which is {types}", load.types_max)));
     }
     span("load.timeout", load.timeout, limits::TIMEOUT_MAX)?;
+    if let Some(bound) = load.wait_bound {
+        span("load.wait_bound", bound, limits::SPAN_MAX)?;
+    }
     keep_alive(load)?;
     let txn_operations_max = cluster.txn_operations_max();
     strategy("load.strategy", &load.strategy, load, txn_operations_max)?;

@@ -27,7 +27,9 @@ fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
     })?;
     phase(&at("phase"), objective, metric, scenario)?;
     let is_of_a_step = objective.phase.is_steady() && matches!(scenario.load.arrivals, Arrivals::Search(_));
-    if is_of_a_step && matches!(metric, Metric::UnknownShare | Metric::ConflictShare | Metric::AttemptsPerSuccess | Metric::Recovery) {
+    if is_of_a_step
+        && matches!(metric, Metric::UnknownShare | Metric::ConflictShare | Metric::AttemptsPerSuccess | Metric::Recovery | Metric::Fates(_))
+    {
         let message = format!("`{metric}` is not measured for the individual steps of a rate search");
         return Err(Problem::new(at("metric"), message).help("use `failed_share`"));
     }

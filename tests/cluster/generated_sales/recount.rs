@@ -150,7 +150,8 @@ impl Recount {
         if self.measured().next().is_none() {
             return Vec::new();
         }
-        for label in ["Tickets", "Revenue", "Orders", "Throughput"] {
+        let is_staged = !printed.line("Staged").is_empty();
+        for label in ["Tickets", "Revenue", if is_staged { "Orders" } else { "Throughput" }] {
             if numbers(printed.line(label)).is_empty() {
                 found.0.push(format!("there is no figure behind {label:?}"));
             }
@@ -164,10 +165,15 @@ impl Recount {
             self.check_tickets(printed, wish, &mut found);
             self.check_revenue(printed, &mut found);
         }
-        self.check_orders(printed, &mut found);
+        self.check_orders(printed, is_staged, &mut found);
         self.check_failures(printed, &mut found);
-        self.check_throughput(printed, &mut found);
-        self.check_latency(printed, &mut found);
+        if is_staged {
+            let timings = ["Throughput", "Latency", "got tickets"].into_iter().filter(|label| !printed.line(label).is_empty());
+            found.0.extend(timings.map(|label| format!("a staged sale shows {label:?}")));
+        } else {
+            self.check_throughput(printed, &mut found);
+            self.check_waits(printed, &mut found);
+        }
         found.0
     }
 
@@ -190,23 +196,25 @@ impl Recount {
         found.expect_rounded("the revenue", numbers(printed.line("Revenue"))[0], receipts..=most);
     }
 
-    /// Every order is counted once, either with the sale or with what came afterwards.
-    fn check_orders(&self, printed: &Printed, found: &mut Disagreements) {
-        let afterwards = printed.line("Afterwards");
-        let both = |name| count_of(printed.line("Orders"), name) + count_of(afterwards, name);
-        let (_, brief_tail) = printed.line("Orders").split_once("after the last ticket:").unwrap_or_default();
-        let in_brief_tail: usize = numbers(brief_tail).into_iter().map(Number::count).sum();
+    /// Every order is counted once: in the table of outcomes, or on one line if the sale was staged.
+    fn check_orders(&self, printed: &Printed, is_staged: bool, found: &mut Disagreements) {
+        let first_count = |label| numbers(printed.line(label)).first().map_or(0, |number| number.count());
+        let [all, sold, sold_out, failed] = if is_staged {
+            let part = |name| count_of(printed.line("Orders"), name);
+            [first_count("Orders"), part("sold"), part("sold out"), part("failed")]
+        } else {
+            let rows = ["got tickets", "sold out", "refused", "gave up", "failed", "unfinished"];
+            [rows.map(first_count).iter().sum(), first_count("got tickets"), first_count("sold out"), first_count("failed")]
+        };
         let exactly = |answers| self.count(answers)..=self.count(answers);
-        let later_refusals = count_of(afterwards, "more sold-out responses") + count_of(afterwards, "more sold-out response");
-        let later_orders = in_brief_tail + later_refusals + count_of(afterwards, "more orders") + count_of(afterwards, "more order");
         let total = self.measured().count();
-        found.expect_within("the number of orders", numbers(printed.line("Orders"))[0].count() + later_orders, total..=total);
-        found.expect_within("the number of orders sold", both("sold"), exactly(&[Answer::Sold]));
-        found.expect_within("the number of sold-out responses", both("sold out") + later_refusals, exactly(&[Answer::SoldOut]));
+        found.expect_within("the number of orders", all, total..=total);
+        found.expect_within("the number of orders sold", sold, exactly(&[Answer::Sold]));
+        found.expect_within("the number of sold-out responses", sold_out, exactly(&[Answer::SoldOut]));
         // An order that Ctrl-C has cut short is not a failure.
         let failed_min = if self.was_interrupted { 0 } else { self.count(&[Answer::Unknown, Answer::Failed]) };
         let failed_max = self.measured().filter(|order| order.may_have_failed()).count();
-        found.expect_within("the number of failed orders", both("failed"), failed_min..=failed_max);
+        found.expect_within("the number of failed orders", failed, failed_min..=failed_max);
     }
 
     fn check_failures(&self, printed: &Printed, found: &mut Disagreements) {
@@ -266,15 +274,27 @@ impl Recount {
         found.expect_rounded("the duration of the sale", time, shortest..=longest);
     }
 
-    fn check_latency(&self, printed: &Printed, found: &mut Disagreements) {
-        let line = printed.line("Latency");
-        if line.is_empty() && self.count(&[Answer::Sold]) > 0 {
-            found.0.push("there is no latency".to_owned());
-        }
-        for (name, quantile) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("max", 1.0)] {
-            if let Some((time, recounted)) = seconds_after(line, name).zip(self.percentile(quantile)) {
-                found.expect_rounded(&format!("the latency's {name}, in seconds,"), time, recounted);
+    /// A row reads `2,004  4 ms  3.0 s  91`: the count, the p50, the p99, and how many waited over a second.
+    fn check_waits(&self, printed: &Printed, found: &mut Disagreements) {
+        for (label, answer) in [("got tickets", Answer::Sold), ("sold out", Answer::SoldOut)] {
+            let mut waits: Vec<f64> = self.measured().filter(|order| order.answer == answer).map(Order::seconds).collect();
+            waits.sort_by(f64::total_cmp);
+            if waits.is_empty() {
+                continue;
             }
+            let cells: Vec<&str> = printed.line(label).split_whitespace().collect();
+            let [_, p50, p50_unit, p99, p99_unit, over_bound] = cells[..] else {
+                found.0.push(format!("the row {label:?} has the cells {cells:?}"));
+                continue;
+            };
+            for (cell, quantile) in [(format!("{p50} {p50_unit}"), 0.5), (format!("{p99} {p99_unit}"), 0.99)] {
+                let wait = waits[(quantile * waits.len() as f64).ceil() as usize - 1];
+                let recounted = wait * (1.0 - HISTOGRAM_ERROR)..=wait * (1.0 + HISTOGRAM_ERROR);
+                found.expect_rounded(&format!("the quantile {quantile} of {label:?}"), seconds_after(&cell, "").unwrap(), recounted);
+            }
+            // The report counts whole microseconds.
+            let slow = waits.iter().filter(|wait| **wait >= 1.000_001).count();
+            found.expect_within(&format!("the number of long waits for {label:?}"), numbers(over_bound)[0].count(), slow..=slow);
         }
     }
 
@@ -317,9 +337,10 @@ impl Recount {
             return vec!["the objective on purchases has disappeared".to_owned()];
         };
         let Some(p99) = self.percentile(0.99) else { return Vec::new() };
-        // A slow "sold out" counts against the bound.
-        let has_slow_refusal =
-            self.measured().any(|order| order.answer == Answer::SoldOut && order.seconds() * (1.0 + HISTOGRAM_ERROR) >= bound);
+        let last_confirmation = self.last_confirmation();
+        // A slow "sold out" counts against the bound, and so does any slow order after the sell-out.
+        let found_nothing = |order: &Order| order.answer == Answer::SoldOut || order.due > last_confirmation;
+        let has_slow_refusal = self.measured().any(|order| found_nothing(order) && order.seconds() * (1.0 + HISTOGRAM_ERROR) >= bound);
         let is_wrong = match objective.outcome {
             ObjectiveOutcome::Met => *p99.start() >= bound,
             ObjectiveOutcome::Missed => *p99.end() < bound && !has_slow_refusal,

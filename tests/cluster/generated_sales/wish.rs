@@ -65,19 +65,28 @@ impl Wish {
         wish.end(Until::Elapsed { time: &format!("{}s", sale.seconds_max), because: "most large halls would take minutes to sell out" });
         if generator.percent(35) {
             let bound_ms = generator.pick(&[20, 100, 500, 2_000]);
-            wish.p99_bound = Some(Duration::from_millis(bound_ms));
-            wish.add("--objective", format!("purchase.response.p99 below {bound_ms}ms"));
+            if !wish.may_be_staged() {
+                wish.p99_bound = Some(Duration::from_millis(bound_ms));
+                wish.add("--objective", format!("purchase.response.p99 below {bound_ms}ms"));
+            }
         }
         if generator.percent(15) {
-            wish.add(
-                "--objective",
-                generator.pick(&["failed_share below 1%", "purchases_per_second above 50", "outage.write.max below 2s"]),
-            );
+            let objective = generator.pick(&["failed_share below 1%", "purchases_per_second above 50", "outage.write.max below 2s"]);
+            if !(wish.may_be_staged() && objective.starts_with("purchases")) {
+                wish.add("--objective", objective);
+            }
         }
         if generator.percent(12) {
             wish.interrupt_after = Some(generator.milliseconds(&[0, 200, 700, 1_500]).0);
         }
         wish
+    }
+
+    /// Whether a fault may wait for a share of the sale, as it does without a time. An objective on the timings would then be refused.
+    fn may_be_staged(&self) -> bool {
+        let has_time = |fault: &str| fault.split_once(" at ").is_some_and(|(_, moment)| !moment.contains('%'));
+        let has_untimed_flag = self.arguments.windows(2).any(|pair| pair[0] == "--fault" && !has_time(&pair[1]));
+        has_untimed_flag || self.file.as_ref().is_some_and(|file| file.contains("when.event.sold"))
     }
 
     /// A wish to run this scenario.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::Purpose;
 
+use super::fate::{Fate, FateColumn, FateMetric};
 use super::units::Bound;
 use super::{did_you_mean, limits};
 
@@ -126,6 +127,8 @@ pub enum Metric {
     FailedRequests,
     /// What a member needed, by the one that needed most.
     Members(Resource),
+    /// What became of the fans or the orders of a sale, and how long they waited.
+    Fates(FateMetric),
 }
 
 /// A kind of request that needs a quorum.
@@ -289,10 +292,11 @@ impl Metric {
             Self::Latency { operation, clock, statistic } => Some(Self::SlowestMember { operation, clock, statistic }),
             _ => None,
         });
-        others.chain(disks).chain(latencies).chain(deliveries).chain(by_member).map(|metric| (metric, metric.to_string()))
+        let fates = FateMetric::all().map(Self::Fates);
+        others.chain(fates).chain(disks).chain(latencies).chain(deliveries).chain(by_member).map(|metric| (metric, metric.to_string()))
     }
 
-    /// Every metric that is not a latency, with a short description.
+    /// Every metric whose name follows no pattern, with a short description.
     pub fn descriptions() -> impl Iterator<Item = (Self, &'static str)> {
         Self::OTHERS.into_iter().map(|(metric, _, description)| (metric, description))
     }
@@ -317,6 +321,23 @@ impl Metric {
             Self::ShedShare | Self::FailedShare | Self::UnknownShare | Self::ConflictShare => Unit::Share,
             Self::Members(Resource::Memory | Resource::Database) => Unit::Bytes,
             Self::Members(Resource::Processor) => Unit::Processors,
+            Self::Fates(metric) if metric.is_percentile() => Unit::Milliseconds,
+            Self::Fates(_) => Unit::Count,
+        }
+    }
+
+    /// Whether a higher value is the better one.
+    pub fn is_more_better(self) -> bool {
+        let is_served = matches!(self, Self::Fates(FateMetric::Cell(_, Fate::GotTickets | Fate::Accepted, FateColumn::Count)));
+        is_served || self.unit() == Unit::PerSecond
+    }
+
+    /// Whether it is a latency, a wait or a rate of the load. In a staged sale, these would describe ticketcd, so it has none of them.
+    pub fn is_timing(self) -> bool {
+        match self {
+            Self::Latency { .. } | Self::SlowestMember { .. } => true,
+            Self::Fates(metric) => metric.is_of_waits(),
+            _ => self.unit() == Unit::PerSecond,
         }
     }
 
@@ -379,6 +400,7 @@ impl fmt::Display for Metric {
                 write!(formatter, "members.{}", Self::Latency { operation, clock, statistic })
             }
             Self::Members(Resource::Disk(write, statistic)) => write!(formatter, "members.{}.{}", write.name(), name(statistic)),
+            Self::Fates(metric) => metric.fmt(formatter),
             other => formatter.write_str(Self::OTHERS.iter().find(|(candidate, ..)| candidate == other).map_or("", |(_, name, _)| name)),
         }
     }
@@ -459,11 +481,12 @@ mod tests {
             assert_eq!(name.parse::<Metric>(), Ok(metric), "{name}");
             count += 1;
         }
-        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 20);
+        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 20 + (5 + 6) * 4 + 4);
         let p999 = |operation| Metric::Latency { operation, clock: Clock::Response, statistic: Statistic::P999 };
         assert_eq!("purchase.response.p99.9".parse(), Ok(p999(Timed::All(Purpose::Purchase))));
         assert_eq!("purchase.sold.response.p99.9".parse(), Ok(p999(Timed::SoldPurchase)));
         assert_eq!("members.fsync.p99".parse(), Ok(Metric::Members(Resource::Disk(DiskWrite::Fsync, Statistic::P99))));
+        assert!(matches!("fans.sold_out.waited_over_bound".parse(), Ok(Metric::Fates(FateMetric::Cell(_, Fate::SoldOut, _)))));
         assert!(matches!("members.put.response.stddev".parse(), Ok(Metric::SlowestMember { .. })));
     }
 

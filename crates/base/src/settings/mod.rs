@@ -1,6 +1,7 @@
 //! The settings of each part of a run, as plain data: types, units, bounds, and random streams. A scenario is made of them.
 
 pub mod catalogue;
+pub mod fate;
 pub mod footprint;
 pub mod generator;
 pub mod limits;

@@ -26,9 +26,9 @@ use self::decision::Decision;
 use self::measurements::Measurements;
 use self::reading::{Reading, Record};
 use self::run::Run;
-use crate::deciding::long_run;
 use crate::deciding::result::{MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION, Subjects};
 use crate::deciding::terms::Terms;
+use crate::deciding::{long_run, staging};
 use crate::measuring::buyer_names::BuyerNames;
 use crate::measuring::figures::Figures;
 use crate::measuring::latency::write_log;
@@ -72,7 +72,8 @@ impl Report {
     /// Writes the content of `latency.hlog`.
     pub(crate) fn write_latency_log(&self, output: impl std::io::Write) -> std::io::Result<()> {
         let statistics = &self.statistics;
-        write_log(output, &statistics.samples, statistics.timeline.load().as_ref(), self.result.load.sold > 0)
+        let timed = if statistics.is_staged { None } else { statistics.timeline.load() };
+        write_log(output, &statistics.samples, timed.as_ref(), self.result.load.sold > 0)
     }
 
     /// A Raft term in which the members reported two different leaders, if there was one.
@@ -91,8 +92,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
 
 /// This is separate from [`build`] so that it is not generic, and is compiled only once.
 fn build_report(run: Run<'_>) -> Result<Report, ReportError> {
-    let Reading { observers, findings, record, program, buyer_names } = reading::read(&run)?;
-    let measurements = measurements::measure(&run, observers, findings, &record);
+    let Reading { observers, findings, record, program, buyer_names, orders_of_fans } = reading::read(&run)?;
+    let measurements = measurements::measure(&run, observers, findings, &record, orders_of_fans);
     let decision = decision::decide(&run, &measurements, &record, program)?;
     Ok(assemble(run, record, measurements, decision, buyer_names))
 }
@@ -116,6 +117,8 @@ fn assemble(run: Run<'_>, record: Record, measurements: Measurements, decision: 
         time_scale,
         drivers: measurements.drivers,
         tickets: measurements.tickets,
+        is_staged: statistics.is_staged,
+        fates: statistics.fates.clone(),
         figures: Figures::of(measurements.readings),
         load: measurements.load,
         availability: measurements.availability,
@@ -153,7 +156,7 @@ fn assemble(run: Run<'_>, record: Record, measurements: Measurements, decision: 
         ..described
     };
     Report {
-        result: long_run::condense(result),
+        result: staging::without_timings(long_run::condense(result)),
         is_partial: record.is_partial,
         statistics,
         sales: measurements.sales,
@@ -190,6 +193,7 @@ pub fn describe(info: RunInfo) -> RunResult {
         peer_round_trip: info.testbed.peer_round_trip,
         etcd: info.etcd,
         host: info.host,
+        crowd: info.crowd,
         pods: info.pods,
         detours: Some(info.testbed.detours).filter(|detours| detours.peers || detours.clients),
         requested: info.skipped.into_iter().map(Into::into).collect(),

@@ -20,6 +20,7 @@ pub mod result;
 mod rollback;
 pub(crate) mod run_facts;
 pub mod spread;
+mod staging;
 pub(crate) mod statement;
 pub(crate) mod stored;
 pub mod terms;

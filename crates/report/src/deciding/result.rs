@@ -11,7 +11,7 @@ use ticketcd_base::settings::period::Period;
 use ticketcd_history::impact::Impact;
 use ticketcd_history::left_out::LeftOutMember;
 use ticketcd_history::names::StrategyName;
-use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, RequestKind, StockLayout};
+use ticketcd_history::run_info::{CrowdInfo, EtcdInfo, HostInfo, PodInfo, Profile, RequestKind, StockLayout};
 use ticketcd_history::sources::Sources;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
@@ -31,6 +31,7 @@ use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::coverage::Coverage;
 use crate::measuring::drift::DriftResult;
 use crate::measuring::drivers::DriverResult;
+use crate::measuring::fates::FateTable;
 use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::figures::Figures;
 use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
@@ -125,6 +126,15 @@ pub struct RunResult {
     /// How much of the stock was sold in the whole run; none without a sale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tickets: Option<TicketsResult>,
+    /// The crowd, if the load was a crowd of fans.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crowd: Option<CrowdInfo>,
+    /// What became of the fans or the orders, and how long they waited. None without a sale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fates: Option<FateTable>,
+    /// Whether ticketcd could hold purchases back for its faults. Such a run has no latencies, and no rates among its `figures`. The
+    /// rates in `load` then describe ticketcd, and not the cluster.
+    pub is_staged: bool,
     /// Every metric that was measured, with its range and the reasons for doubt. Objectives, matrices and comparisons read these.
     pub figures: Figures,
     /// How much load there was.

@@ -87,19 +87,31 @@ pub(crate) struct Listing<Load = LoadResult, Line = LatencyLine> {
     pub(crate) strategy: StrategyName,
     pub(crate) etcd_version: String,
     pub(crate) seed: u64,
+    #[serde(default)]
+    pub(crate) is_staged: bool,
     pub(crate) load: Load,
     pub(crate) latency: Vec<Line>,
 }
 
 /// None if the directory has no result that can be read.
 pub(crate) fn read_listing(directory: &Path) -> Option<Listing> {
-    let Listing { verdict, started, scenario, strategy, etcd_version, seed, load, latency }: Listing<Value, Value> =
+    let Listing { verdict, started, scenario, strategy, etcd_version, seed, is_staged, load, latency }: Listing<Value, Value> =
         read(directory, RESULT)?;
     let later = json!({
         "per_second": 0, "p95_ms": 0, "mean_ms": 0, "stddev_ms": 0, "too_few_for": [], "at_least": [], "unmeasured": Unmeasured::default()
     });
     let latency = latency.into_iter().map(|line| completed(line, &later)).collect::<Option<_>>()?;
-    Some(Listing { verdict, started, scenario, strategy, etcd_version, seed, load: completed(load, &LoadResult::default())?, latency })
+    Some(Listing {
+        verdict,
+        started,
+        scenario,
+        strategy,
+        etcd_version,
+        seed,
+        is_staged,
+        load: completed(load, &LoadResult::default())?,
+        latency,
+    })
 }
 
 /// The matrix in this directory. None when it has no readable `matrix.json`.

@@ -18,6 +18,8 @@ pub struct Terms {
     pub reaches: Vec<CoveragePoint>,
     pub arrivals: Arrivals,
     pub buyers: u32,
+    /// The scenario's `load.wait_bound`, if it sets one.
+    pub wait_bound: Option<Duration>,
     /// Whether the report calls each buyer by the name of its user, instead of by its number.
     pub names_buyers: bool,
     pub amounts: Amounts,

@@ -32,9 +32,10 @@ impl<'run> Facts<'run> {
         let result = self.result;
         let includes_users_program = !result.sources().has_planned_requests;
         let disturbance = disturbance(&result.resources, result.members.len()).map(|share| Disturbance { share, includes_users_program });
-        let has_stalls = result.has_faults() || !self.incidents().is_empty();
+        let has_stalls = !self.is_staged() && (result.has_faults() || !self.incidents().is_empty());
         // A capacity search reports the bottleneck at the rate that failed. A bottleneck for the whole load would mix all its rates.
-        let limit = result.capacity.is_none().then_some(&result.limited_by);
+        // In a staged sale, ticketcd itself sets the pace.
+        let limit = (result.capacity.is_none() && !self.is_staged()).then_some(&result.limited_by);
         Diagnosis {
             bottleneck: limit.and_then(LimitResult::shown),
             is_bottleneck_the_disturbance: disturbance.is_some() && result.limited_by.by == LimitKind::OtherPrograms,

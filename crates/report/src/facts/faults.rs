@@ -25,6 +25,8 @@ pub(crate) struct Faults<'run> {
     pub(crate) is_timed_by_sales: bool,
     /// What the concurrency at a fault is counted in.
     pub(crate) in_flight_unit: Unit,
+    /// Whether the load was a crowd. Fans keep arriving during a fault, so its peak in flight says more than the count at its start.
+    pub(crate) meet_crowd: bool,
     /// The failed operations that no fault explains.
     pub(crate) unexplained_failures: u64,
 }
@@ -49,6 +51,7 @@ pub(crate) struct Fault<'run> {
     pub(crate) tickets_sold: Option<u64>,
     pub(crate) held_seconds: Option<f64>,
     pub(crate) in_flight: Option<InFlight>,
+    pub(crate) in_flight_peak: Option<InFlight>,
     /// If it is a maintenance step, how long that took and what it achieved.
     pub(crate) step: Option<(f64, &'run str)>,
     pub(crate) without_leader: Option<Outage>,
@@ -132,6 +135,7 @@ impl<'run> Fault<'run> {
             tickets_sold: fault.tickets_sold,
             held_seconds: fault.held_seconds,
             in_flight: fault.in_flight,
+            in_flight_peak: fault.in_flight_peak,
             step: fault.step.as_ref().map(|step| (step.seconds, step.summary.as_str())),
             without_leader: fault.without_leader(),
             cost: None,
@@ -164,6 +168,12 @@ impl<'run> Fault<'run> {
 }
 
 impl Faults<'_> {
+    /// The concurrency that a fault met, in `in_flight_unit`.
+    pub(crate) fn in_flight(&self, fault: &Fault<'_>) -> Option<u64> {
+        let in_flight = if self.meet_crowd { fault.in_flight_peak } else { fault.in_flight };
+        in_flight.map(self.in_flight_unit.count)
+    }
+
     pub(crate) fn any_injected(&self) -> bool {
         self.all.iter().any(|fault| fault.start_seconds.is_some())
     }
@@ -180,6 +190,7 @@ impl<'run> Facts<'run> {
             by_kind: result.fault_kinds.iter().map(of_kind).collect(),
             is_timed_by_sales: begun.peek().is_some() && begun.all(|fault| fault.tickets_sold.is_some()),
             in_flight_unit: Unit::of(result.sources(), result.is_sale()),
+            meet_crowd: self.has_crowd(),
             unexplained_failures: result.unexplained_failures(),
         }
     }

@@ -58,9 +58,9 @@ impl<'run> Facts<'run> {
         self.result.measured_main(Clock::Response)
     }
 
-    /// Whether one operation stands for the load. A benchmark mixes several kinds, and has a row for each.
+    /// Whether one latency stands for the load. A benchmark has a row for each kind of operation, and a sale has one for each outcome.
     pub(crate) fn has_main_operation(self) -> bool {
-        self.is_sale() || !self.result.sources().has_orders
+        !self.result.sources().has_orders
     }
 
     pub(crate) fn watch_latency(self) -> Option<WatchLatency<'run>> {

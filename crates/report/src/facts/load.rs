@@ -8,7 +8,6 @@ use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::shop::ledger::ACKNOWLEDGED;
 
 use super::Facts;
-use crate::deciding::result::About;
 use crate::deciding::statement::{most_often, web_shop};
 use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::background::BackgroundResult;
@@ -30,14 +29,12 @@ const GAVE_UP_SHARE: f64 = 0.25;
 /// Pinned buyers have spoilt a sale if they cost this share of its orders.
 const PINNED_SHARE: f64 = 0.1;
 
-/// What became of the load. The parts of each variant add up to all that was due, apart from what [`Afterwards`] has.
+/// What became of the load. The parts of each variant add up to all that was due.
 pub(crate) enum Outcomes {
     Orders {
         orders: OrderCounts,
         /// Operations of any kind that were never sent.
         shed: u64,
-        /// The last orders of a load that ended at the sell-out, unless they were all answered "sold out".
-        after_last_ticket: Option<OrderCounts>,
     },
     Operations {
         succeeded: u64,
@@ -87,14 +84,6 @@ pub(crate) struct Throughput {
     pub(crate) seconds: f64,
 }
 
-/// What ticketcd and its buyers added to the latency.
-pub(crate) struct Delays {
-    /// The number of the fault for which purchases were held longest, and that time in seconds.
-    pub(crate) longest_hold: Option<(usize, f64)>,
-    /// A user's script decides for itself what it resends, so this is only known of the built-in strategies.
-    pub(crate) resent_transactions: Option<u64>,
-}
-
 pub(crate) enum Concurrency {
     /// One buyer placed all orders, one after the other.
     OneBuyer,
@@ -124,7 +113,8 @@ pub(crate) struct Offer {
     pub(crate) succeeded_late: u64,
     /// The successes behind `operations_per_second`, and how they differ from all.
     pub(crate) rated: Option<(u64, &'static str)>,
-    pub(crate) operations_per_second: f64,
+    /// None in a staged sale.
+    pub(crate) operations_per_second: Option<f64>,
     pub(crate) calibrated_per_second: Option<f64>,
 }
 
@@ -144,7 +134,8 @@ pub(crate) struct Details<'run> {
     pub(crate) unknown_orders: u64,
     pub(crate) start_lateness: Option<&'run StartLateness>,
     pub(crate) warm_up: &'run WarmUpResult,
-    pub(crate) fairness: &'run FairnessResult,
+    /// None for a crowd, in which each fan buys at most once.
+    pub(crate) fairness: Option<&'run FairnessResult>,
     pub(crate) watchers: Option<&'run WatchersResult>,
     pub(crate) lease_expiry: Option<LeaseExpiry>,
 }
@@ -184,25 +175,11 @@ impl<'run> Facts<'run> {
                 shed: load.shed,
             };
         }
-        let whole_load = Outcomes::Orders { orders: load.order_counts(), shed: load.shed, after_last_ticket: None };
-        let (Some(sale), Some(after)) = (load.sale, self.after_sale()) else { return whole_load };
-        let is_only_a_moment = self.is_only_a_moment(&after);
-        if is_only_a_moment && after.orders.sold_out == after.orders.total() {
-            return whole_load;
-        }
-        Outcomes::Orders {
-            orders: sale.orders,
-            shed: sale.counts.outcomes.shed,
-            after_last_ticket: is_only_a_moment.then_some(after.orders),
-        }
+        Outcomes::Orders { orders: load.order_counts(), shed: load.shed }
     }
 
     /// None if the load ended with the sale.
     pub(crate) fn afterwards(self) -> Option<Afterwards> {
-        self.after_sale().filter(|after| !self.is_only_a_moment(after))
-    }
-
-    fn after_sale(self) -> Option<Afterwards> {
         let load = &self.result.load;
         let sale = load.sale?;
         let orders = load.order_counts().without(&sale.orders);
@@ -214,12 +191,6 @@ impl<'run> Facts<'run> {
             shed: load.shed.saturating_sub(sale.counts.outcomes.shed),
         };
         (after.seconds > 0.0 && orders.total() + after.other_failures + after.shed > 0).then_some(after)
-    }
-
-    /// A load that was set to end at the sell-out has only a moment more, so its last orders belong with the others.
-    fn is_only_a_moment(self, after: &Afterwards) -> bool {
-        let ended_at_sell_out = self.notes().iter().any(|(about, _)| *about == About::SellOut);
-        ended_at_sell_out && self.result.load.shed == 0 && after.orders.total() > 0
     }
 
     /// What became of the orders that a web shop accepted without deciding.
@@ -251,11 +222,11 @@ impl<'run> Facts<'run> {
         self.result.load.failures.iter().map(move |group| (group.operations, group.phrase(&self.result.faults)))
     }
 
-    /// None if it is not known when a web shop sold the orders that it only accepted.
+    /// None in a staged sale, and if it is not known when a web shop sold the orders that it only accepted.
     pub(crate) fn throughput(self) -> Option<Throughput> {
         let load = &self.result.load;
         let seconds = load.rate_seconds();
-        if load.accepted() > 0 {
+        if self.is_staged() || load.accepted() > 0 {
             None
         } else if self.is_sale() {
             let per_second = load.purchases_per_second;
@@ -267,13 +238,11 @@ impl<'run> Facts<'run> {
         }
     }
 
-    pub(crate) fn delays(self) -> Delays {
-        let holds = (1..).zip(&self.result.faults).filter_map(|(number, fault): (usize, _)| Some((number, fault.held_seconds?)));
+    /// The transactions that were sent again after they got no response. A user's script decides for itself what it resends, so this is
+    /// only known of the built-in strategies.
+    pub(crate) fn resent_transactions(self) -> Option<u64> {
         let resent = self.result.load.resent_transactions;
-        Delays {
-            longest_hold: holds.max_by(|(_, one), (_, other)| one.total_cmp(other)),
-            resent_transactions: (resent > 0 && self.tests_etcd()).then_some(resent),
-        }
+        (resent > 0 && self.tests_etcd()).then_some(resent)
     }
 
     pub(crate) fn concurrency(self) -> Option<Concurrency> {
@@ -327,7 +296,7 @@ impl<'run> Facts<'run> {
             succeeded_in_time: load.succeeded_in_time(),
             succeeded_late: load.succeeded_late,
             rated: load.left_out_of_shares().map(|scope| (load.rated_successes(), scope)),
-            operations_per_second: load.operations_per_second,
+            operations_per_second: (!self.is_staged()).then_some(load.operations_per_second),
             calibrated_per_second: load.calibrated_per_second,
         }
     }
@@ -347,7 +316,7 @@ impl<'run> Facts<'run> {
             unknown_orders: load.unknown,
             start_lateness: load.start_lateness.as_ref(),
             warm_up: &load.warm_up,
-            fairness: &load.fairness,
+            fairness: (!self.has_crowd()).then_some(&load.fairness),
             watchers: result.watchers.as_ref(),
             lease_expiry: result.lease_expiry,
         }

@@ -5,6 +5,7 @@
 pub(crate) mod checks;
 pub mod conclusion;
 pub(crate) mod diagnosis;
+pub(crate) mod fates;
 pub(crate) mod faults;
 pub(crate) mod incidents;
 pub(crate) mod latency;

@@ -78,13 +78,18 @@ impl<'run> SalePicture<'run> {
             hidden_harm: behind_tickets_sold(result),
             doubt: if finding.verdict == Verdict::Unknown { finding.reason.as_deref() } else { None },
             has_faults: result.has_faults(),
-            longest_hold: facts.delays().longest_hold,
+            longest_hold: facts.longest_hold(),
             has_restores: !result.restores.is_empty(),
         })
     }
 }
 
 impl Facts<'_> {
+    fn longest_hold(self) -> Option<(usize, f64)> {
+        let holds = (1..).zip(&self.result.faults).filter_map(|(number, fault): (usize, _)| Some((number, fault.held_seconds?)));
+        holds.max_by(|(_, one), (_, other)| one.total_cmp(other))
+    }
+
     /// Whether the members disagreed, so that the sales were counted again on each of them.
     fn is_recounted(self) -> bool {
         oversell::MEMBERS_RECOUNTED.count_in(&self.result.checks).is_some()

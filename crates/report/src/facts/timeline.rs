@@ -28,6 +28,8 @@ pub(crate) struct Series<'run> {
     pub(crate) has_residual: bool,
     /// Whether the successes leave out sold-out responses, which come so fast that they would flatten every other line.
     pub(crate) leaves_out_refusals: bool,
+    /// Whether the intervals may be shown as rates and latencies, which those of a staged sale may not.
+    pub(crate) has_timings: bool,
     /// Whether any operation failed or was shed.
     pub(crate) has_unserved: bool,
 }
@@ -69,6 +71,7 @@ impl<'run> Facts<'run> {
             has_several_types: result.tickets.as_ref().is_none_or(|tickets| tickets.types > 1),
             has_residual: result.stock.iter().flat_map(|stock| &stock.seconds).any(|second| second.residual_cents != 0),
             leaves_out_refusals: load.sale.is_some() && load.order_counts().sold_out > 0,
+            has_timings: !self.is_staged(),
             has_unserved: load.failed_operations + load.shed > 0,
         }
     }

@@ -58,8 +58,13 @@ impl Distribution {
         if sample.outcome == Outcome::Error || sample.is_refusal() {
             return record(self.left_out.get_or_insert_with(empty_histogram), sample.took_us(self.clock), 1);
         }
-        let Some(microseconds) = sample.microseconds(self.clock) else { return };
-        if sample.outcome.is_lower_bound() {
+        if let Some(microseconds) = sample.microseconds(self.clock) {
+            self.add_time(microseconds, sample.outcome.is_lower_bound());
+        }
+    }
+
+    pub(crate) fn add_time(&mut self, microseconds: u64, is_lower_bound: bool) {
+        if is_lower_bound {
             self.measured.get_or_insert_with(|| self.histogram.clone());
             let (ms, shortest) = (microseconds as f64 / 1e3, &mut self.unmeasured.shortest_bound_ms);
             *shortest = Some(shortest.map_or(ms, |shortest| shortest.min(ms)));

@@ -4,6 +4,7 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::fate::Demand;
 use ticketcd_base::settings::metric::{Access, DiskWrite, Statistic, Unit, UnknownMetric};
 
 use crate::measuring::disk_latency::BucketBounds;
@@ -111,7 +112,7 @@ pub(crate) enum Precision {
         is_lower_bound: bool,
         #[serde(default, skip_serializing_if = "Timeout::is_of_load")]
         timeout: Timeout,
-        /// If the value includes the sold-out responses, because they raise it: what it is without them.
+        /// If the value is that of the orders that found nothing to buy, because they were slower: what it is for the other orders.
         #[serde(skip_serializing_if = "Option::is_none")]
         without_refusals: Option<f64>,
     },
@@ -139,6 +140,10 @@ pub(crate) enum Unfinished {
     Growth,
     /// Members that were running, but could not be measured.
     Members(Vec<String>),
+    /// The waits of fans or orders that timed out, were shed or did not finish, and of fans who never arrived.
+    Waits,
+    /// Orders of which a web shop does not show whether they took effect.
+    UnlistedOrders,
     /// A table keeps the mark of a lower bound, but not its cause.
     NotStored,
 }
@@ -176,7 +181,7 @@ pub struct Unmeasured {
     pub rejected: u64,
     /// Of these, the orders that the cluster served and the shop declined.
     pub declined: u64,
-    /// Orders that were answered "sold out". They are left out too, but are not among `rejected`.
+    /// Orders that were answered "sold out". They are timed apart from the others, in `fates`, and are not among `rejected`.
     pub sold_out: u64,
     /// The shortest of the lower bounds, milliseconds. Percentiles below it are exact.
     pub shortest_bound_ms: Option<f64>,
@@ -210,12 +215,10 @@ impl Unmeasured {
             _ => "failed or declined operation",
         };
         let rejected = counted(self.rejected, noun);
-        match (self.sold_out, self.rejected) {
-            (0, 0) => None,
-            (0, 1) => Some(format!("{rejected} is left out")),
-            (0, _) => Some(format!("{rejected} are left out")),
-            (_, 0) => Some("sold-out responses are left out".to_owned()),
-            _ => Some(format!("sold-out responses and {rejected} are left out")),
+        match self.rejected {
+            0 => None,
+            1 => Some(format!("{rejected} is left out")),
+            _ => Some(format!("{rejected} are left out")),
         }
     }
 
@@ -286,7 +289,7 @@ impl Figure {
         matches!(self.precision, Precision::Operations { timed, unmeasured, .. } if unmeasured.rejected.saturating_sub(unmeasured.declined) > timed)
     }
 
-    /// If it is a latency that slow sold-out responses have raised, what it is without them.
+    /// If it is the latency of the orders that found nothing to buy, because they were slower, what it is for the other orders.
     pub(crate) fn without_refusals(&self) -> Option<f64> {
         if let Precision::Operations { without_refusals, .. } = self.precision { without_refusals } else { None }
     }
@@ -380,6 +383,10 @@ pub(crate) enum NotMeasured {
     NothingDue,
     NoOrder,
     NothingEnded,
+    Staged,
+    /// The sale has a table of this kind, and the metric belongs to the other.
+    OtherDemand(Demand),
+    NoSuchFate,
 }
 
 #[cfg(test)]

@@ -36,6 +36,7 @@ pub mod environment_failures;
 pub mod failure_causes;
 pub mod failure_tally;
 pub mod failures;
+pub mod fates;
 pub mod fault_kinds;
 pub mod fault_name;
 pub mod figure;

@@ -3,6 +3,7 @@
 //! A record can appear long after its buyer gave up, and can be repeated or overwritten at any time, so no order is final before the
 //! history ends. The facts about the orders are therefore sorted on disk, and joined at the end.
 
+mod fans;
 mod web_shop;
 
 use std::collections::BTreeMap;
@@ -10,9 +11,10 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::fate::Fate;
 use ticketcd_history::annotation::{CancelPlaced, NO_REVISION, OrderOutcome, OrderPlaced};
 use ticketcd_history::event::Event;
-use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::run_info::{CrowdInfo, RunInfo};
 use ticketcd_history::web_shop::WebShopEvent;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision};
 use ticketcd_judge::core::Sorter;
@@ -21,9 +23,12 @@ use ticketcd_judge::shop::changes::{ShopChange, ShopChanges};
 use ticketcd_model::Cents;
 use ticketcd_model::records::Purchase;
 
+use self::fans::{Harms, Stock};
 use self::web_shop::WebShopBooks;
+use crate::measuring::fates::Wait;
 use crate::measuring::operations::Operations;
 use crate::measuring::orders::OrderResult;
+use crate::measuring::statistics::Statistics;
 
 /// An order or a cancellation, or the part of it that one event tells.
 #[derive(Default, Serialize, Deserialize)]
@@ -50,6 +55,10 @@ pub(crate) struct Order {
     pub(crate) is_unknown: bool,
     /// The idempotency key that a web shop received.
     pub(crate) key: Option<String>,
+    /// Its entry in the table of outcomes, if it has one. In a crowd, only a fan's last order does.
+    pub(crate) wait: Option<Wait>,
+    /// Present in a fan's last order.
+    pub(crate) harms: Option<Harms>,
 }
 
 /// Who asked for what.
@@ -67,12 +76,24 @@ pub(crate) struct Request {
 pub(crate) struct Placement {
     pub(crate) buyer: u32,
     pub(crate) is_measured: bool,
+    /// When the order was meant to start, which is when its fan arrived.
+    pub(crate) due: Nanos,
 }
 
 impl Order {
     /// Whether it is a web shop's order whose outcome is unknown.
     pub(crate) fn is_unresolved(&self) -> bool {
         self.is_by_answer && (self.is_unknown || self.result.is_none())
+    }
+
+    /// Keeps the wait only if the table of outcomes counts the order, and gives an order that never ended the wait that is known.
+    fn with_final_wait(self, statistics: &Statistics) -> Self {
+        let counted = self.placement.filter(|placement| placement.is_measured && self.request.cancels.is_none());
+        let unfinished = |placement: Placement| {
+            let microseconds = statistics.known_until(placement.buyer).saturating_sub(placement.due) / 1_000;
+            Wait { fate: Fate::Unfinished, microseconds, is_lower_bound: true }
+        };
+        Self { wait: counted.map(|placement| self.wait.unwrap_or_else(|| unfinished(placement))), ..self }
     }
 
     /// Adds a later part of the same order.
@@ -89,6 +110,7 @@ impl Order {
             result: self.result.or(later.result),
             is_unknown: self.is_unknown || later.is_unknown,
             key: self.key.or(later.key),
+            wait: self.wait.or(later.wait),
             receipt: self.receipt.or(later.receipt),
             records: self.records + later.records,
             tickets: self.tickets.saturating_add(later.tickets),
@@ -110,6 +132,8 @@ pub(crate) struct OrderBook<'run> {
 #[derive(Default)]
 pub(crate) struct Orders {
     run_tag: String,
+    crowd: Option<CrowdInfo>,
+    stock: Stock,
     /// The name, type, location and date of each event, by its id.
     pub(crate) events: FxHashMap<String, [String; 4]>,
     /// The id by which a web shop knows each event.
@@ -119,7 +143,7 @@ pub(crate) struct Orders {
     /// The parts of this run's orders, by order.
     parts: Sorter<Order>,
     /// Whole orders, by time.
-    pub(crate) by_time: Sorter<Order>,
+    by_time: Sorter<Order>,
 }
 
 impl<'run> OrderBook<'run> {
@@ -128,7 +152,12 @@ impl<'run> OrderBook<'run> {
             surviving: (!restores.is_empty()).then(|| Timeline::after(restores)),
             changes: ShopChanges::new(info),
             operations: Operations::default(),
-            orders: Orders { run_tag: info.run_tag.clone(), books: info.sources().api.map(WebShopBooks::new), ..Orders::default() },
+            orders: Orders {
+                run_tag: info.run_tag.clone(),
+                crowd: info.crowd,
+                books: info.sources().api.map(WebShopBooks::new),
+                ..Orders::default()
+            },
         }
     }
 
@@ -153,7 +182,7 @@ impl<'run> OrderBook<'run> {
                 let cancels = if let Event::CancelPlaced(placed) = event { Some(name(placed.cancels)) } else { None };
                 let quantities = items.iter().map(|(kind, quantity)| (kind.to_text(), *quantity)).collect();
                 let request = Request { id: name(*order), at: *sent, user: user.to_text(), event: id.to_text(), quantities, cancels };
-                let placement = Some(Placement { buyer: order.buyer, is_measured: self.operations.counts(*due) });
+                let placement = Some(Placement { buyer: order.buyer, is_measured: self.operations.counts(*due), due: *due });
                 self.orders.add_part(*order, Order { request, placement, ..Order::default() });
             }
             Event::OrderClosed(closed) => {
@@ -162,7 +191,8 @@ impl<'run> OrderBook<'run> {
                 let revision = if let OrderOutcome::Sold { revision } = closed.outcome { Some(revision) } else { None };
                 let (revision, receipt) = (revision.filter(|revision| *revision != NO_REVISION), closed.receipt().map(Cents));
                 let is_unknown = matches!(closed.outcome, OrderOutcome::Unknown | OrderOutcome::Accepted);
-                self.orders.add_part(closed.order, Order { result, receipt, revision, is_unknown, ..Order::default() });
+                let wait = Wait::of_order(&ended.sample);
+                self.orders.add_part(closed.order, Order { result, receipt, revision, is_unknown, wait, ..Order::default() });
             }
             Event::WebShop(event) if let WebShopEvent::Keyed { order, key } = &**event => {
                 self.orders.add_part(*order, Order { key: Some(key.to_text()), ..Order::default() });
@@ -172,6 +202,7 @@ impl<'run> OrderBook<'run> {
                     self.orders.add_part(key, entry);
                 }
                 if let WebShopEvent::Offered(offer) = &**event {
+                    self.orders.stock.offer(&offer.event, &offer.kind, offer.total);
                     self.orders.events.entry(offer.event.to_text()).or_default()[0].clone_from(&offer.event_name);
                     let sent = offer.sent_as.as_ref().filter(|sent| !sent.event.is_empty());
                     self.orders.sent_events.extend(sent.map(|sent| (offer.event.to_text(), sent.event.clone())));
@@ -186,19 +217,32 @@ impl<'run> OrderBook<'run> {
     pub(crate) fn finish(self) -> Orders {
         let Self { mut changes, mut orders, .. } = self;
         changes.finish().for_each(|change| orders.add_change(change));
-        for (_, parts) in &std::mem::take(&mut orders.parts).sorted().chunk_by(|(key, _)| *key) {
-            orders.add_whole(parts.map(|(_, part)| part).fold(Order::default(), Order::merge));
-        }
-        for rest in orders.books.take().into_iter().flat_map(WebShopBooks::into_rest) {
-            orders.add_whole(rest);
-        }
         orders
     }
 }
 
 impl Orders {
+    /// Every order, by the time at which it was sent.
+    pub(crate) fn by_time(&mut self, statistics: &Statistics) -> impl Iterator<Item = Order> {
+        let mut parts = std::mem::take(&mut self.parts);
+        match self.crowd {
+            Some(crowd) => {
+                let queue = self.queue(crowd, &mut parts, statistics);
+                queue.decide(joined(&mut parts, statistics), |order| self.add_whole(order));
+            }
+            None => joined(&mut parts, statistics).for_each(|order| self.add_whole(order)),
+        }
+        for rest in self.books.take().into_iter().flat_map(WebShopBooks::into_rest) {
+            self.add_whole(rest);
+        }
+        self.by_time.sorted().map(|(_, order)| order)
+    }
+
     fn add_change(&mut self, (revision, at, change): (Revision, Nanos, ShopChange)) {
         match change {
+            ShopChange::Ticket { event, kind, before: None, after: Some(ticket) } => {
+                self.stock.offer(&event, &kind, ticket.current_quantity);
+            }
             ShopChange::Event { event, after: Some(state) } => {
                 self.events
                     .insert(event.to_text(), [state.name.to_text(), state.kind.to_text(), state.location.to_text(), state.date.to_text()]);
@@ -233,6 +277,14 @@ impl Orders {
         }
         self.by_time.push(order.request.at.cast_signed(), order);
     }
+}
+
+/// The whole orders, by buyer and then in the order in which that buyer placed them.
+fn joined(parts: &mut Sorter<Order>, statistics: &Statistics) -> impl Iterator<Item = Order> {
+    let join = |(key, order): (i64, Order), (next_key, part): (i64, Order)| {
+        if key == next_key { Ok((key, order.merge(part))) } else { Err(((key, order), (next_key, part))) }
+    };
+    parts.sorted().coalesce(join).map(|(_, order)| order.with_final_wait(statistics))
 }
 
 /// What a purchase record tells about its order. `sign` is 1 if the record was written, and -1 if it was removed.

@@ -2,9 +2,11 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
+use ticketcd_base::settings::fate::WAIT_BOUND;
 use ticketcd_base::settings::metric::{Clock, Timed};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::driver::{DriverIndex, DriverInfo};
@@ -29,6 +31,7 @@ use crate::measuring::environment_failures::EnvironmentFailures;
 use crate::measuring::failure_causes::{FailedAttempt, FailedOperations, FailureCause};
 use crate::measuring::failure_tally::{FailureLog, FailureTally};
 use crate::measuring::failures::{FailedOperation, FailedRequest, RequestErrors};
+use crate::measuring::fates::FateTable;
 use crate::measuring::latency::{per_second, succeeded_in};
 use crate::measuring::operations::{EndedOperation, LostDriver, Operations, Outcome, OutcomeCounts, Sample};
 use crate::measuring::outages::Outages;
@@ -59,6 +62,12 @@ pub struct Statistics {
     pub(crate) sales: Spool<(Nanos, ())>,
     /// The totals, once all events are observed. They take a pass over the operations.
     totals: Option<LoadResult>,
+    /// What became of the fans or the orders, once all events are observed.
+    pub(crate) fates: Option<FateTable>,
+    /// The scenario's `load.wait_bound`, if it sets one.
+    pub(crate) wait_bound: Option<Duration>,
+    /// Whether ticketcd may have held purchases back for its faults, so that the load's timings would describe ticketcd.
+    pub(crate) is_staged: bool,
     /// Which buyers each driver had.
     pub(crate) drivers: Vec<DriverInfo>,
     /// Whether the load is open-loop or closed-loop, if the scenario can be read.
@@ -244,6 +253,19 @@ impl Statistics {
         self.sales = self.sales.sorted().collect();
         self.timeline.sold_out = self.sold_out(tickets);
         self.totals = Some(self.load());
+        if self.outcomes.orders() > 0 {
+            self.fates = FateTable::of_orders(self.samples.iter(), self.wait_bound());
+        }
+    }
+
+    pub(crate) fn wait_bound(&self) -> Duration {
+        self.wait_bound.unwrap_or(WAIT_BOUND)
+    }
+
+    /// Until when the record would show the end of this buyer's order.
+    pub(crate) fn known_until(&self, buyer: u32) -> Nanos {
+        let lost = self.operations.lost.iter().find(|lost| lost.buyers.contains(&buyer));
+        lost.map_or(self.timeline.last, |lost| lost.last_report)
     }
 
     /// From when the load went on with nothing left to sell, if it did.

@@ -62,6 +62,8 @@ pub struct FaultResult {
     pub without_sales_seconds: Option<f64>,
     /// What was in flight when it began; none if it was not injected.
     pub in_flight: Option<InFlight>,
+    /// The most that was in flight at a time while it was active; none if it was not injected.
+    pub in_flight_peak: Option<InFlight>,
     /// Requests of the load that were in flight at any time while it was active. With none, the fault tested only the recovery.
     pub requests_met: Option<u64>,
     /// Ticket types whose last ticket was sold while it was active.

@@ -47,17 +47,22 @@ pub(crate) fn fault_table(faults: &Faults<'_>, shown: FaultColumns) -> Table {
     let has_maintenance = numbered.iter().any(|fault| fault.step.is_some());
     let has_slow_recovery = listed.iter().any(|fault| fault.has_recovered_slowly);
     // The shorter heading makes room, so that the table still fits 100 columns.
-    let in_flight = if has_slow_recovery { "#in flight" } else { &format!("#{}s in flight", unit.noun) };
+    let in_flight = match (faults.meet_crowd, has_slow_recovery) {
+        (true, _) => "#peak in flight",
+        (false, true) => "#in flight",
+        (false, false) => &format!("#{}s in flight", unit.noun),
+    };
+    let failed = if faults.meet_crowd { "#failed orders" } else { "#failed operations" };
     let columns: [Column<'_>; 9] = [
         ("#sold by then", is_by_sales, &|fault| fault.tickets_sold.map(count)),
         (if shown.names_zero { "#into run" } else { "#at" }, !is_by_sales, &|fault| fault.start_seconds.map(seconds)),
         ("#took", has_maintenance, &|fault| fault.step.filter(|(took, _)| *took > 0.0).map(|(took, _)| milliseconds(took * 1e3))),
-        (in_flight, true, &|fault| fault.in_flight.map(unit.count).map(count)),
+        (in_flight, true, &|fault| faults.in_flight(fault).map(count)),
         ("#without leader", !shown.omits_time_without_leader, &|fault| fault.without_leader.map(Outage::length)),
         ("#write outage", true, &write_outage),
         ("#recovery", has_slow_recovery, &|fault| Some(fault.recovery?.figure().in_cell())),
         ("#shed", listed.iter().any(|fault| fault.shed_operations > 0), &|fault| Some(count(fault.shed_operations))),
-        ("#failed operations", true, &|fault| fault.failed_operations.map(count)),
+        (failed, true, &|fault| fault.failed_operations.map(count)),
     ];
     let columns = columns.iter().filter(|(_, is_shown, _)| *is_shown);
     let headings: Vec<&str> = ["Fault"].into_iter().chain(columns.clone().map(|(heading, ..)| *heading)).collect();

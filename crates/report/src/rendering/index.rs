@@ -108,7 +108,7 @@ fn cells(name: &str, run: &Listing) -> [String; 9] {
         run.strategy.to_string(),
         run.etcd_version.clone(),
         run.seed.to_string(),
-        if run.load.orders() > 0 && run.load.accepted() == 0 { rate(run.load.purchases_per_second) } else { dash() },
+        if run.load.orders() > 0 && run.load.accepted() == 0 && !run.is_staged { rate(run.load.purchases_per_second) } else { dash() },
         p99.unwrap_or_else(dash),
     ]
 }

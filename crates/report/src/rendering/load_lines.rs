@@ -7,11 +7,11 @@ use ticketcd_judge::explain::Explain;
 
 use crate::facts::Facts;
 use crate::facts::diagnosis::Disturbance;
-use crate::facts::load::{Afterwards, Concurrency, Delays, Failures, Offer, Outcomes, Pinned, Throughput};
+use crate::facts::load::{Afterwards, Concurrency, Failures, Offer, Outcomes, Pinned, Throughput};
 use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::latency::{LatencyLine, Statistic};
 use crate::measuring::statistics::{FairnessResult, WarmUpResult};
-use crate::numbers::{count, counted, counted_were, list, milliseconds, nonzero_counts, percent, precise_percent, rate, seconds, tenths};
+use crate::numbers::{count, counted, counted_were, list, nonzero_counts, percent, precise_percent, rate, sale_length, seconds, tenths};
 use crate::rendering::fault_table::faults_in_a_line;
 use crate::rendering::{incidents, placement, tickets};
 use crate::table::Table;
@@ -19,7 +19,10 @@ use crate::table::Table;
 /// Causes of failures that are named; `result.json` has more.
 const CAUSES_MAX: usize = 6;
 
-const ONE_BUYER: &str = "1 buyer, so no two orders overlapped and races between orders were not tested";
+const NO_RACES: &str = "so no two orders overlapped and races between orders were not tested";
+
+/// Why a staged sale has no latency or throughput. With its label, it fits into 80 columns.
+pub(crate) const STAGED: &str = "ticketcd holds purchases for its faults; for timings, use --fans";
 
 /// The label of the warning that other programs have slowed a run down.
 pub(crate) const DISTURBED: &str = "Disturbed";
@@ -90,7 +93,9 @@ fn add_outcomes(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
     let failures = facts.failures();
     let has_table_of_sale = faults.is_timed_by_sales && faults_in_a_line(&faults).is_none();
     // Only the line `Failed` gives the cause of the failures that no fault explains.
-    let are_failures_shown = choice.is_short && failures.is_due_to_faults && (has_table_of_sale || failures.other_operations == 0);
+    let has_line_of_orders = facts.fates().is_none();
+    let are_others_shown = failures.other_operations == 0 || has_table_of_sale && has_line_of_orders;
+    let are_failures_shown = choice.is_short && failures.is_due_to_faults && are_others_shown;
     match facts.outcomes() {
         Outcomes::Operations { succeeded, abandoned, failed, unfinished, shed } => {
             let never_sent = "shed (never sent, because every client was busy)";
@@ -103,18 +108,19 @@ fn add_outcomes(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
             ];
             lines.add("Operations", [as_sum(parts.iter().map(|(number, _)| number).sum(), &nonzero_counts(&parts))]);
         }
-        Outcomes::Orders { orders, shed, after_last_ticket } => {
-            let mut parts = vec![as_sum(orders.total(), &[nonzero_counts(&[(orders.sold, "sold")]), orders.unsold()].concat())];
-            // The fault table counts these too, so without them it would not add up to any other line.
-            if are_failures_shown && failures.other_operations > 0 {
-                parts.push(format!("{} failed", counted(failures.other_operations, "other operation")));
+        Outcomes::Orders { orders, shed } => {
+            if has_line_of_orders {
+                let mut parts = vec![as_sum(orders.total(), &[nonzero_counts(&[(orders.sold, "sold")]), orders.unsold()].concat())];
+                // The fault table counts these too, so without them it would not add up to any other line.
+                if are_failures_shown && failures.other_operations > 0 {
+                    parts.push(format!("{} failed", counted(failures.other_operations, "other operation")));
+                }
+                lines.add("Orders", parts);
+            } else if orders.script_failed > 0 {
+                lines.add("Script", [format!("{} lost to script errors (see script.log)", counted_were(orders.script_failed, "order"))]);
             }
-            parts.extend(after_last_ticket.map(|orders| format!("after the last ticket: {}", orders.unsold().join(", "))));
-            lines.add("Orders", parts);
-            lines.add(
-                "Shed",
-                (shed > 0).then(|| format!("{} never sent, because every buyer was busy", counted_were(shed, "more operation"))),
-            );
+            let noun = if has_line_of_orders { "more operation" } else { "operation" };
+            lines.add("Shed", (shed > 0).then(|| format!("{} never sent, because every buyer was busy", counted_were(shed, noun))));
         }
     }
     lines.add("Accepted", facts.accepted_orders());
@@ -131,12 +137,14 @@ fn add_speed(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
     let speed = facts.throughput().map(|throughput| format!("{} ({})", rate(throughput.per_second), basis(&throughput)));
     let keys = details.keys_per_second.map(|keys| format!("keys written: {}", rate(keys)));
     let grants = details.grants_per_second.map(|grants| format!("locks granted: {}", rate(grants)));
-    lines.add("Throughput", [speed, keys, grants].into_iter().flatten());
-    if let Some(line) = facts.main_latency().filter(|_| facts.has_main_operation()) {
-        lines.add("Latency", latency(line, facts.has_orders_over_http(), choice.is_short));
+    if !choice.is_short || facts.seconds_until_sold_out().is_none() {
+        lines.add("Throughput", [speed, keys, grants].into_iter().flatten());
     }
-    lines.add("Afterwards", facts.afterwards().as_ref().map(afterwards));
-    lines.add("Delays", delays(facts, choice.is_short));
+    if let Some(line) = facts.main_latency().filter(|_| facts.has_main_operation()) {
+        lines.add("Latency", latency(line));
+    }
+    lines.add("Staged", facts.is_staged().then(|| STAGED.to_owned()));
+    lines.add("Afterwards", facts.afterwards().filter(is_news).as_ref().map(afterwards));
     lines.add("Background", details.background.map(|background| background.sentence()));
     if facts.faults().all.is_empty() && !choice.is_short {
         lines.add("Attempts", details.attempts.map(attempts));
@@ -147,13 +155,15 @@ fn add_speed(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
 fn add_conditions(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
     let details = facts.details();
     let gave_up = facts.orders_lost_to_conflicts().map(|orders| counted(orders, "order"));
-    lines.add("Conflicts", gave_up.map(|orders| format!("{orders} gave up after conflicts with other buyers; try another --strategy")));
-    lines.add("Pinned", facts.lost_to_pinning().map(pinned));
+    let customer = facts.customer();
+    lines
+        .add("Conflicts", gave_up.map(|orders| format!("{orders} gave up after conflicts with other {customer}s; try another --strategy")));
+    lines.add("Pinned", facts.lost_to_pinning().map(|lost| pinned(lost, customer)));
     let is_chosen = |concurrency: &Concurrency| match concurrency {
         Concurrency::OneBuyer => choice.mentions_only_buyer,
         Concurrency::Several { script_copies, .. } => !choice.is_short || script_copies.is_some() && facts.faults().all.is_empty(),
     };
-    lines.add("Concurrency", facts.concurrency().filter(is_chosen).map(concurrency));
+    lines.add("Concurrency", facts.concurrency().filter(is_chosen).map(|found| concurrency(found, customer)));
     if details.has_many_connections && !choice.is_short {
         lines.add("Connections", details.connections.map(placement::connections));
     }
@@ -189,6 +199,9 @@ pub(crate) fn details(facts: Facts<'_>) -> Vec<Line> {
         lines.add("Resources", [format!("near its limit: {resource}")]);
     }
     lines.add("Load", [offer(&facts.offer(), facts.is_sale())]);
+    lines.add("Afterwards", facts.afterwards().filter(|after| !is_news(after)).as_ref().map(afterwards));
+    lines
+        .add("Resent", facts.resent_transactions().map(|resent| format!("{}, after they got no response", counted(resent, "transaction"))));
     lines.add("Failures", causes_of_failures(facts));
     if !facts.faults().all.is_empty() {
         lines.add("Attempts", details.attempts.map(attempts));
@@ -209,7 +222,7 @@ pub(crate) fn details(facts: Facts<'_>) -> Vec<Line> {
     }
     lines.add("Start delay", details.start_lateness.map(|lateness| lateness.sentence()));
     lines.add("Warm-up", warm_up(details.warm_up));
-    lines.add("Buyers", fairness(details.fairness));
+    lines.add("Buyers", details.fairness.and_then(fairness));
     let members = facts.members().resources;
     lines.add("Members", members.iter().map(|member| format!("{}: {} CPU", member.name, percent(member.cpu_percent / 100.0))));
     for (label, parts) in placement::lines(&facts.setup()) {
@@ -273,24 +286,24 @@ fn unknown_orders(facts: Facts<'_>) -> Option<String> {
 /// The count that a rate is computed from.
 pub(crate) fn basis(throughput: &Throughput) -> String {
     let (noun, verb) = if throughput.metric == Metric::PurchasesPerSecond { ("order", "sold") } else { ("operation", "succeeded") };
-    format!("{} {verb} in {}{}", counted(throughput.in_time, noun), duration(throughput.seconds), too_late(throughput.late))
+    format!("{} {verb} in {}{}", counted(throughput.in_time, noun), sale_length(throughput.seconds), too_late(throughput.late))
 }
 
 fn too_late(operations: u64) -> String {
     if operations > 0 { format!(", and {} more after the load had ended", count(operations)) } else { String::new() }
 }
 
-/// A small sale can be over in less than a tenth of a second.
-fn duration(length_seconds: f64) -> String {
-    if length_seconds < 1.0 { milliseconds(length_seconds * 1e3) } else { seconds(length_seconds) }
+/// Whether the load after the sell-out had failures that neither the table of outcomes nor the line `Failed` counts.
+fn is_news(after: &Afterwards) -> bool {
+    after.other_failures > 0
 }
 
 fn afterwards(after: &Afterwards) -> String {
     let mut parts = Vec::new();
     match after.orders.total() {
         0 => {}
-        all if all == after.orders.sold_out => parts.push(counted(all, "more sold-out response")),
-        all => parts.push(format!("{} ({})", counted(all, "more order"), after.orders.unsold().join(", "))),
+        all if all == after.orders.sold_out => parts.push(counted(all, "sold-out response")),
+        all => parts.push(format!("{} ({})", counted(all, "order"), after.orders.unsold().join(", "))),
     }
     if after.other_failures > 0 {
         parts.push(counted(after.other_failures, "other failed operation"));
@@ -298,17 +311,7 @@ fn afterwards(after: &Afterwards) -> String {
     if after.shed > 0 {
         parts.push(counted(after.shed, "shed operation"));
     }
-    format!("{} with nothing to sell: {}", duration(after.seconds), list(parts.iter(), "and"))
-}
-
-fn delays(facts: Facts<'_>, is_short: bool) -> Option<String> {
-    let Delays { longest_hold, resent_transactions } = facts.delays();
-    let held = longest_hold.map(|(fault, held)| format!("ticketcd held purchases up to {} for fault {fault}", milliseconds(held * 1e3)));
-    // If operations failed, the summary already shows the trouble, so a short one doesn't spend a line on the retries alone.
-    let failures = facts.failures();
-    let has_room = !is_short || held.is_some() || failures.failed + failures.later == 0;
-    let resent = resent_transactions.filter(|_| has_room).map(|resent| format!("buyers resent {}", counted(resent, "transaction")));
-    held.into_iter().chain(resent).reduce(|held, resent| format!("{held}; {resent}"))
+    format!("{} with nothing to sell: {}", sale_length(after.seconds), list(parts.iter(), "and"))
 }
 
 fn attempts(attempts: AttemptsResult) -> String {
@@ -322,19 +325,19 @@ fn attempts(attempts: AttemptsResult) -> String {
     )
 }
 
-fn pinned(Pinned { failed, while_down }: Pinned) -> String {
+fn pinned(Pinned { failed, while_down }: Pinned, customer: &str) -> String {
     let cause = if while_down == failed { "was down" } else { "a fault had hit" };
     let advice = if 2 * while_down > failed { "; try --set load.members=failover" } else { "" };
-    format!("{} failed because buyers stayed with a member that {cause}{advice}", counted(failed, "operation"))
+    format!("{} failed because {customer}s stayed with a member that {cause}{advice}", counted(failed, "operation"))
 }
 
-fn concurrency(concurrency: Concurrency) -> String {
-    let Concurrency::Several { buyers, script_copies, peak } = concurrency else { return ONE_BUYER.to_owned() };
+fn concurrency(concurrency: Concurrency, customer: &str) -> String {
+    let Concurrency::Several { buyers, script_copies, peak } = concurrency else { return format!("1 {customer}, {NO_RACES}") };
     let buyers = match (buyers, script_copies) {
         (0, _) => String::new(),
-        (buyers, Some(1)) => format!("{} served by one copy of the script, with ", counted(buyers, "buyer")),
-        (buyers, Some(copies)) => format!("{} served by {copies} copies of the script, with ", counted(buyers, "buyer")),
-        (buyers, None) => format!("{}, with ", counted(buyers, "buyer")),
+        (buyers, Some(1)) => format!("{} served by one copy of the script, with ", counted(buyers, customer)),
+        (buyers, Some(copies)) => format!("{} served by {copies} copies of the script, with ", counted(buyers, customer)),
+        (buyers, None) => format!("{}, with ", counted(buyers, customer)),
     };
     format!("{buyers}up to {} in flight", peak.in_words())
 }
@@ -344,24 +347,18 @@ pub(crate) fn disturbed(Disturbance { share, includes_users_program }: Disturban
     format!("{others} took {} of the CPU, so timings are unreliable", percent(share))
 }
 
-fn latency(line: &LatencyLine, has_web_shop: bool, is_short: bool) -> Vec<String> {
+fn latency(line: &LatencyLine) -> Vec<String> {
     let [p50, p95, p99, max] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max].map(|of| line.figure(of).with_unit());
     let operation = line.operation.name().replace('_', " ");
     let figures = [format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")];
     let unmeasured = &line.unmeasured;
-    let left_out = match (unmeasured.rejected > 0, has_web_shop) {
-        // A web shop's error does not mean that it has rejected the order.
-        (true, true) if unmeasured.sold_out > 0 => Some("errors and refusals are left out".to_owned()),
-        (true, true) => Some("errors and declined orders are left out".to_owned()),
-        // Mention the timeouts too, so that the two counts add up to the failed operations.
-        (true, false) if unmeasured.timed_out > 0 && unmeasured.declined == 0 => {
-            let timeouts = counted(unmeasured.timed_out, "timeout");
-            let refusals = if unmeasured.sold_out > 0 { " or sold-out responses" } else { "" };
-            Some(format!("includes {timeouts}, but not {}{refusals}", counted(unmeasured.rejected, "error")))
-        }
-        _ => unmeasured.left_out(),
+    // Mention the timeouts too, so that the two counts add up to the failed operations.
+    let left_out = if unmeasured.rejected > 0 && unmeasured.timed_out > 0 {
+        Some(format!("includes {}, but not {}", counted(unmeasured.timed_out, "timeout"), counted(unmeasured.rejected, "error")))
+    } else {
+        unmeasured.left_out()
     };
-    figures.into_iter().step_by(if is_short { 2 } else { 1 }).chain(left_out).collect()
+    figures.into_iter().chain(left_out).collect()
 }
 
 fn warm_up(&WarmUpResult { sold, cancelled }: &WarmUpResult) -> Option<String> {
@@ -398,11 +395,11 @@ fn offer(offer: &Offer, is_sale: bool) -> String {
         text.push_str(&format!(", {} shed because every {} was busy", count(offer.shed), if is_sale { "buyer" } else { "client" }));
     }
     text.push_str(&format!("; {} ended without an error in that time", count(offer.succeeded_in_time)));
-    let per_second = rate(offer.operations_per_second);
-    text.push_str(&match offer.rated {
-        Some((successes, scope)) => format!(" ({} {scope}: {per_second})", count(successes)),
-        None => format!(" ({per_second})"),
-    });
+    match (offer.operations_per_second.map(rate), offer.rated) {
+        (Some(per_second), Some((successes, scope))) => text.push_str(&format!(" ({} {scope}: {per_second})", count(successes))),
+        (Some(per_second), None) => text.push_str(&format!(" ({per_second})")),
+        (None, _) => {}
+    }
     text.push_str(&too_late(offer.succeeded_late));
     text.extend(offer.calibrated_per_second.map(|calibrated| format!("; 100% = {}", rate(calibrated))));
     text
@@ -457,7 +454,7 @@ mod tests {
         let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
         script.fairness.buyers_tried = 1;
         script.in_flight_peak = Some(InFlight { orders: 1, transactions: 1, requests: 1 });
-        assert_eq!(of_load(&script, "Concurrency"), ONE_BUYER);
+        assert_eq!(of_load(&script, "Concurrency"), format!("1 buyer, {NO_RACES}"));
         let sales = TicketsResult { stock: 210, sold: 83, types: 3, types_sold_out: 0, types_sold_out_in_faults: 0 };
         let checks = vec![finding("refusal", Verdict::Pass, &[("refused_with_none_left", 58)])];
         let load = LoadResult { cancelled: 40, ..script };

@@ -3,6 +3,7 @@
 pub(crate) mod answer;
 pub(crate) mod choice;
 pub(crate) mod columns;
+mod cost_text;
 pub(crate) mod curves;
 mod distance_text;
 mod effect_text;
@@ -15,6 +16,7 @@ use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
 
 use self::choice::Choice;
+use crate::deciding::matrix::criteria::has_crowd;
 use crate::deciding::matrix::variants::variants;
 pub use crate::deciding::matrix::*;
 use crate::deciding::stored::is_plain_name;
@@ -36,7 +38,7 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
     if let [only] = &mut variants[..] {
         only.id = &matrix.scenario;
     }
-    let mut choice = Choice::new(&variants, &[]);
+    let mut choice = Choice::new(&variants, &[], matrix.named_metric());
     if matrix.interrupted || !matrix.not_run.is_empty() {
         choice.sentences.push("The matrix is incomplete, so this covers only the runs that have ended.".to_owned());
     }
@@ -44,8 +46,8 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
     if variants.iter().all(|variant| variant.settings.is_empty()) && variants.len() > 1 {
         choice.sentences.clear();
     }
-    // Nobody chooses a strategy by the members' figures, and a terminal cannot fold them away.
-    if format == Format::Terminal && choice.is_between_strategies() {
+    // Nobody chooses a strategy, or judges what became of a crowd, by the members' figures, and a terminal cannot fold them away.
+    if format == Format::Terminal && (choice.is_between_strategies() || has_crowd(&variants)) {
         choice.more.clear();
     }
     let not_run = (!matrix.not_run.is_empty()).then(|| format!("not run: {}", matrix.not_run.join("; ")));
@@ -63,7 +65,7 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
 /// The names of the two best variants, in the order of the matrix.
 pub fn best_two(matrix: &MatrixResult) -> Option<[&str; 2]> {
     let variants = variants(matrix);
-    let ranked = Choice::new(&variants, &[]).ranked;
+    let ranked = Choice::new(&variants, &[], matrix.named_metric()).ranked;
     let best = ranked.get(..2)?;
     variants.iter().map(|variant| variant.id).filter(|id| best.contains(id)).collect_array()
 }

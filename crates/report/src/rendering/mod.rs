@@ -8,6 +8,7 @@ pub(crate) mod document;
 pub mod drawing;
 pub mod ending;
 pub(crate) mod evidence_phrases;
+mod fate_table;
 pub(crate) mod fault_table;
 pub(crate) mod files;
 pub(crate) mod findings;

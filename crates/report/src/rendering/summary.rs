@@ -28,7 +28,7 @@ use crate::rendering::findings::{checks, diagram, explanations, frequency, group
 use crate::rendering::load_lines::{Choice, Diagnoses};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
-use crate::rendering::{anomaly_table, impact, load_lines, program, synthetic, tickets};
+use crate::rendering::{anomaly_table, fate_table, impact, load_lines, program, synthetic, tickets};
 use crate::table::{Table, capitalized, plain};
 
 pub use crate::rendering::findings::Verbosity;
@@ -73,6 +73,15 @@ pub(crate) fn capacity_and_upgrade_as_html(facts: Facts<'_>, chart: Option<Strin
     summary.write()
 }
 
+/// What became of the fans or the orders, and what each fault cost them, for the first screen of a sale's page.
+pub(crate) fn sale_as_html(facts: Facts<'_>) -> [String; 2] {
+    let faults = facts.faults();
+    let has_costs = facts.is_sale() && faults.any_injected() && faults.by_kind.is_empty();
+    let columns = FaultColumns { names_zero: true, omits_time_without_leader: true };
+    let costs = if has_costs { spaced_table(fault_table(&faults, columns)) } else { Vec::new() };
+    [fate_table::blocks(facts), costs].map(document::html)
+}
+
 /// What the run did to an existing cluster, for its page.
 pub(crate) fn impact_as_html(facts: Facts<'_>) -> String {
     let mut summary = Summary::new(facts, Format::Html, Screen::none());
@@ -101,6 +110,7 @@ pub fn brief<'run>(facts: impl Into<Facts<'run>>, screen: Screen) -> String {
     }
     summary.causes(&conclusion);
     summary.overview(&conclusion);
+    summary.fates();
     summary.fault_table();
     summary.fault_remarks();
     summary.impact();
@@ -259,6 +269,7 @@ impl<'run> Summary<'run> {
         if verbosity == Verbosity::Verbose {
             self.figures(load_lines::details(facts));
         }
+        self.fates();
         if !is_terminal || verbosity == Verbosity::Verbose || !facts.is_sale() {
             self.operations_and_members();
         }
@@ -313,6 +324,9 @@ impl<'run> Summary<'run> {
         if self.is_short
             && let Some(faults) = faults_in_a_line(&self.faults)
         {
+            if self.facts.fates().is_some() {
+                self.blocks.push(Block::Gap);
+            }
             self.blocks.push(Block::Labelled("Faults", faults));
             self.blocks.extend(self.facts.survived().map(|states| Block::Labelled("Survived", states)));
         } else {
@@ -360,6 +374,10 @@ impl<'run> Summary<'run> {
         let lines = load_lines::overview(self.facts, Choice { is_short: self.is_short, mentions_only_buyer, diagnoses });
         self.blocks.extend((!lines.is_empty()).then_some(Block::Gap));
         self.figures(lines);
+    }
+
+    fn fates(&mut self) {
+        self.blocks.extend(fate_table::blocks(self.facts));
     }
 
     /// Labelled figures. A terminal wraps a line between its figures, and Markdown shows a table.
@@ -530,7 +548,7 @@ impl<'run> Summary<'run> {
     /// What kept faults from showing what they were meant to.
     fn fault_remarks(&mut self) {
         let is_alone = self.omits_fault_table();
-        // The table has the tickets sold, and the line `Delays` has the longest hold.
+        // The table has the tickets sold.
         let is_in_table = |remark: &Remark<'_>| remark.kind == RemarkKind::SalePoint && self.faults.is_timed_by_sales;
         let is_new = |remark: &&Remark<'_>| !(is_in_table(remark) || self.says_things_once && remark.is_in_verdict);
         let mut lines = Vec::new();

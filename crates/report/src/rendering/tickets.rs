@@ -5,18 +5,22 @@ use itertools::Itertools as _;
 use crate::deciding::blame::harm::Oversold;
 use crate::facts::Facts;
 use crate::facts::tickets::{Health, Revenue, SellOut, Tickets};
-use crate::numbers::{count, counted, list, money};
+use crate::numbers::{count, counted, list, money, sale_length};
 use crate::table::Table;
 
 /// None without a sale.
 pub(crate) fn line(facts: Facts<'_>) -> Option<String> {
-    Some(facts.tickets()?.map_or_else(str::to_owned, |tickets| clauses(&tickets).join("; ")))
+    Some(facts.tickets()?.map_or_else(str::to_owned, |tickets| clauses(&tickets, facts).join("; ")))
 }
 
-fn clauses(tickets: &Tickets) -> Vec<String> {
+fn clauses(tickets: &Tickets, facts: Facts<'_>) -> Vec<String> {
     let net = if tickets.is_net_of_cancellations { ", net of cancellations" } else { "" };
     let warm_up = if tickets.includes_warm_up { " (warm-up included)" } else { "" };
-    let mut clauses = vec![format!("{}{net}{warm_up}", sold(tickets))];
+    let took = match (&tickets.health, facts.seconds_until_sold_out()) {
+        (Health::Sound, Some(seconds)) if tickets.seats_sold_twice.is_none() => format!(" in {}", sale_length(seconds)),
+        _ => String::new(),
+    };
+    let mut clauses = vec![format!("{}{took}{net}{warm_up}", sold(tickets))];
     if tickets.orders_in_last_call > 0 {
         clauses.push(format!("includes {} after the load", counted(tickets.orders_in_last_call, "order")));
     }
@@ -25,7 +29,8 @@ fn clauses(tickets: &Tickets) -> Vec<String> {
         let reserved = tickets.had_temporary_sell_outs.then(|| "reservations caused temporary sell-outs".to_owned());
         clauses.extend(tickets.sell_out.map(sell_out).or(reserved));
     }
-    clauses.extend(tickets.buyers_for_last_seats.map(|buyers| format!("{} raced for the last five seats", counted(buyers, "buyer"))));
+    clauses
+        .extend(tickets.buyers_for_last_seats.map(|buyers| format!("{} raced for the last five seats", counted(buyers, facts.customer()))));
     clauses
 }
 

@@ -1,5 +1,6 @@
 //! Whether a load can yield the metric of an objective. Otherwise the objective could neither be met nor stop the load.
 
+use ticketcd_base::settings::fate::{Demand, Fate, FateMetric};
 use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_history::annotation::Purpose;
@@ -16,13 +17,33 @@ const OF_PROGRAM: [Purpose; 8] =
 /// Checks the scenario's objective at this position.
 pub(in crate::scenario) fn measurable(scenario: &Scenario, sender: Sender, index: usize) -> Checked {
     let Ok(metric) = scenario.objectives[index].metric.parse::<Metric>() else { return Ok(()) };
+    check(scenario, sender, metric, &format!("objective.{index}.metric"))
+}
+
+impl Scenario {
+    /// Checks that `ticketcd run` would measure this metric, so that a matrix can be ranked by it.
+    ///
+    /// # Errors
+    /// If no run of this scenario can have the metric.
+    pub fn measures(&self, metric: Metric) -> Checked {
+        check(self, Sender::of(self, false), metric, "metric")
+    }
+}
+
+fn check(scenario: &Scenario, sender: Sender, metric: Metric, path: &str) -> Checked {
+    if metric.is_timing() && scenario.is_staged() && sender != Sender::Program {
+        let message = format!("`{metric}` cannot be measured, because ticketcd holds this sale's purchases back for its faults");
+        return Err(
+            Problem::new(path, message).help("sell to a crowd with --fans, or give each fault a time in place of a share of the sale")
+        );
+    }
     let Some(lack) = lack(scenario, sender, metric) else { return Ok(()) };
     let usual = match sender {
         Sender::Program => "outage.write.max".to_owned(),
         _ if scenario.load.workload == Workload::Shop && !scenario.load.is_to_sell() => "failed_share".to_owned(),
         _ => format!("{}.response.p99", scenario.load.workload_settings().main_operation()),
     };
-    let problem = Problem::new(format!("objective.{index}.metric"), format!("`{metric}` cannot be measured, because {lack}"));
+    let problem = Problem::new(path, format!("`{metric}` cannot be measured, because {lack}"));
     Err(problem.help(format!("change the load, or use a metric such as {usual}; `ticketcd scenario metrics` lists them all")))
 }
 
@@ -43,6 +64,18 @@ fn lack(scenario: &Scenario, sender: Sender, metric: Metric) -> Option<String> {
         },
         Metric::PurchasesPerSecond => (confirms, "no buyer gets a purchase confirmed"),
         Metric::ConflictShare => (has(Purpose::Purchase) && sender != Sender::WebShop, "no buyer can give up after a conflict"),
+        Metric::Fates(_) if !has(Purpose::Purchase) => (false, "ticketcd places no orders in this load"),
+        Metric::Fates(metric) if metric.demand() == Demand::Fans && load.fans.is_none() => {
+            (false, "the load has no fans (--fans), so the metrics of its outcomes begin with `orders`")
+        }
+        Metric::Fates(metric) if metric.demand() == Demand::Orders && load.fans.is_some() => {
+            (false, "the load is a crowd of fans, so the metrics of its outcomes begin with `fans`")
+        }
+        Metric::Fates(FateMetric::Cell(_, Fate::GotTickets, _)) => (confirms, "no buyer gets a purchase confirmed"),
+        Metric::Fates(FateMetric::Cell(_, Fate::Accepted, _)) => (
+            scenario.shop.as_ref().is_some_and(|shop| !shop.buy.accepted.is_empty()),
+            "only a web shop with shop.buy.accepted accepts orders",
+        ),
         Metric::ShedShare if load.fans.is_some() => (false, "fans are never shed"),
         Metric::ShedShare => (sender != Sender::Program, "your program decides itself when it sends a request"),
         Metric::KeysPerSecond => {

@@ -6,7 +6,7 @@ use ticketcd_shop::web::Api;
 
 use super::Sender;
 use crate::scenario::Scenario;
-use crate::scenario::types::{Cluster, ScheduledFault, TimeScale, Workload};
+use crate::scenario::types::{Cluster, TimeScale, Workload};
 
 pub(super) struct Need {
     pub(super) holds: fn(&Scenario, Sender) -> bool,
@@ -156,7 +156,7 @@ pub(super) static ENOUGH_OPERATIONS: Need = Need {
 };
 
 pub(super) static HELD_PURCHASES: Need = Need {
-    holds: |scenario, _| scenario.load.drivers.is_none() && scenario.faults.iter().any(ScheduledFault::waits_for_sale),
+    holds: |scenario, _| scenario.is_staged(),
     keys: &["load.drivers", "fault"],
     lack: "purchases are held back only for a fault with `when.event.sold`, and never by drivers",
     remedy: "give a fault a share of the sale and run without drivers, or remove this setting",
@@ -181,6 +181,13 @@ pub(super) static CHOICE: Need = Need {
     keys: &["dataset.events", "dataset.ticket_types", "dataset.catalogue"],
     lack: "only one ticket type is on sale",
     remedy: "sell more events or ticket types, or remove this setting",
+};
+
+pub(super) static TIMED_ORDERS: Need = Need {
+    holds: |scenario, _| scenario.load.is_to_sell() && !scenario.is_staged(),
+    keys: &["load.mix", "fault"],
+    lack: "only orders have waits, and not in a sale whose purchases are held back for its faults",
+    remedy: "sell to a crowd with --fans, or remove this setting",
 };
 
 pub(super) static QUANTITIES: Need = Need {

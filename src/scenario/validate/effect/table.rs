@@ -67,6 +67,7 @@ pub(super) static ROWS: &[Row] = &[
     read_by(ORDERING, &["load.fans", "load.fans.count", "load.fans.over", "load.fans.patience", "load.fans.retries"]),
     read_if(ORDERING, &needs::SPREAD_ARRIVALS, &["load.fans.shape"]),
     read_if(ORDERING, &needs::CHOICE, &["load.fans.other_choices"]),
+    read_if(ORDERING, &needs::TIMED_ORDERS, &["load.wait_bound"]),
     read_if(ORDERING, &needs::SEVERAL_TYPES, &["load.types_max"]),
     read_by(OWN_SHOP, &["load.strategy.*", "load.mix.*", "load.buyers_per_user", "load.queries.*", "load.cancellations.*", "load.boards.*"]),
     read_if(ALL, &needs::STRATEGIES, &["load.alternatives.*"]),

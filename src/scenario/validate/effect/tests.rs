@@ -138,9 +138,33 @@ fn an_objective_needs_a_load_that_yields_its_metric() {
 }
 
 #[test]
+fn a_staged_sale_refuses_an_objective_on_its_timings() {
+    let with = |metric: &str, bound: &str| loaded(Run, "concert", &[&format!("objective=[{{ metric = '{metric}', below = '{bound}' }}]")]);
+    for (metric, bound) in [("purchase.response.p99", "1s"), ("purchases_per_second", "10"), ("orders.waited_over_bound", "10")] {
+        assert!(with(metric, bound).unwrap_err().contains("--fans"), "{metric}");
+    }
+    with("outage.write.max", "3s").unwrap();
+    with("orders.gave_up.count", "10").unwrap();
+    assert!(loaded(Run, "concert", &["load.wait_bound=2s"]).is_err() && loaded(Run, "kv", &["load.wait_bound=2s"]).is_err());
+}
+
+#[test]
+fn the_metrics_of_outcomes_are_named_after_the_load() {
+    let with = |name, metric: &str| loaded(Run, name, &[&format!("objective=[{{ metric = '{metric}', below = 10 }}]")]);
+    with("sale", "fans.overtaken").unwrap();
+    with("quickstart", "orders.waited_over_bound").unwrap();
+    assert!(with("sale", "orders.waited_over_bound").unwrap_err().contains("begin with `fans`"));
+    assert!(with("quickstart", "fans.overtaken").unwrap_err().contains("begin with `orders`"));
+}
+
+#[test]
 fn every_operation_of_a_mix_can_be_measured() {
     for built_in in library().iter().filter(|built_in| !built_in.name.starts_with("exec")) {
-        let scenario = parse(built_in.name, built_in.text).unwrap();
+        let mut scenario = parse(built_in.name, built_in.text).unwrap();
+        // A staged sale measures no latency at all.
+        if scenario.is_staged() {
+            scenario.faults.clear();
+        }
         for (operation, _) in scenario.load.workload_settings().weights().into_iter().filter(|(_, weight)| *weight > 0) {
             let operation = if operation == "watch" && scenario.load.workload == Workload::Shop { "board" } else { operation };
             scenario.clone().abort_if(&format!("{operation}.response.p99>1s")).unwrap();

@@ -7,6 +7,7 @@ mod faults;
 #[cfg(test)]
 mod tests;
 
+use ticketcd_base::settings::fate::Demand;
 use ticketcd_history::Nanos;
 use ticketcd_history::event::{LoadStopped, Phase};
 use ticketcd_history::run_info::RequestKind;
@@ -154,6 +155,8 @@ fn planned_end(facts: RunFacts<'_>, statistics: &Statistics, amounts: Amounts) -
         Outcome::Tested | Outcome::Skipped(Gap::Short { .. }) if amounts.ends_sold_out && facts.tickets.is_some_and(has_sold_out) => {
             Some(Note::SoldOut)
         }
+        // A crowd always ends with its last fan.
+        Outcome::Tested if statistics.fates.as_ref().is_some_and(|fates| fates.of == Demand::Fans) => None,
         Outcome::Tested => amounts.total.map(u64::from).filter(|total| facts.load.offered == *total).map(Note::TotalReached),
         _ => None,
     }

@@ -28,15 +28,16 @@ use crate::measuring::list_sizes::Lists;
 use crate::measuring::majority::WriteWithoutMajority;
 use crate::measuring::member_figures::{self, MemberFigures};
 use crate::measuring::member_outages::MemberOutage;
+use crate::measuring::order_book::Orders;
 use crate::measuring::outages::Charge;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::series::{self, SecondResult};
 use crate::measuring::settling::Settling;
-use crate::measuring::statistics::{LoadResult, Statistics};
+use crate::measuring::statistics::{LoadModel, LoadResult, Statistics};
 use crate::measuring::upgrade::{self, UpgradeStepResult};
 use crate::measuring::watchers::WatchersResult;
-use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
+use crate::measuring::windows::{FaultHistory, FaultResult, Timeline, Window};
 
 /// What happened in a run. A field without a comment becomes the field of the same name in the result.
 pub(super) struct Measurements {
@@ -76,7 +77,13 @@ pub(super) struct Measurements {
     pub(super) walkthroughs: Vec<Walkthrough>,
 }
 
-pub(super) fn measure(run: &Run<'_>, observers: Observers, mut findings: Vec<Finding>, record: &Record) -> Measurements {
+pub(super) fn measure(
+    run: &Run<'_>,
+    observers: Observers,
+    mut findings: Vec<Finding>,
+    record: &Record,
+    orders_of_fans: Option<Orders>,
+) -> Measurements {
     let Observers {
         mut statistics,
         emergency_stop,
@@ -104,7 +111,8 @@ pub(super) fn measure(run: &Run<'_>, observers: Observers, mut findings: Vec<Fin
     let stock = findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.stock)).collect();
     let lease_expiry = LeaseExpiry::extract(&mut findings);
 
-    let Completed { statistics, latency, distributions } = complete(run, statistics, sales.as_ref(), lease_expiry, emergency_stop);
+    let Completed { statistics, latency, distributions } =
+        complete(run, statistics, sales.as_ref(), lease_expiry, emergency_stop, orders_of_fans);
     let timeline = &statistics.timeline;
     let window = timeline.load();
     let member_count = run.info.members.len();
@@ -176,8 +184,14 @@ fn complete(
     sales: Option<&TicketSales>,
     lease_expiry: Option<LeaseExpiry>,
     emergency_stop: Option<EmergencyStop>,
+    orders_of_fans: Option<Orders>,
 ) -> Completed {
     statistics.finish(sales);
+    if let Some(orders) = orders_of_fans {
+        statistics.fates = orders.into_fates(&statistics);
+    }
+    // Earlier versions recorded only the holds themselves.
+    statistics.is_staged = run.info.is_staged || statistics.timeline.faults.iter().any(|fault| fault.described.held_seconds.is_some());
     statistics.lease_expiry = lease_expiry;
     statistics.breach = emergency_stop.and_then(EmergencyStop::into_breach);
 
@@ -217,7 +231,7 @@ fn load(run: &Run<'_>, statistics: &Statistics, settling: Option<&Settling>) -> 
     let window = statistics.timeline.load();
     // The live page can add faults to any scenario, so even a constant load may have had no chance to settle.
     let settling = if statistics.timeline.faults.is_empty() { settling } else { None };
-    let has_schedule = sources.has_orders && run.terms().is_some_and(|terms| !terms.arrivals.is_closed());
+    let has_schedule = statistics.model == Some(LoadModel::OpenLoop);
     LoadResult {
         members: if sources.has_planned_requests { run.terms().map(|terms| terms.members) } else { None },
         start_lateness: if has_schedule { statistics.start_lateness() } else { None },
@@ -241,6 +255,7 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
         let end = fault.until.unwrap_or(Nanos::MAX);
         FaultResult {
             in_flight: fault.from.map(|from| statistics.in_flight.at(from)),
+            in_flight_peak: fault.from.map(|from| statistics.in_flight.peak(&Window { from, until: end, ..Window::default() })),
             requests_met: fault.from.map(|from| statistics.in_flight.requests_between(from, end)),
             types_sold_out: fault.from.map_or(0, |from| statistics.types_sold_out(from, end)),
             availability: own_share[index].clone(),

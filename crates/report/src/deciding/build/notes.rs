@@ -67,6 +67,7 @@ fn on_scenario(run: &Run<'_>, terms: &Terms, measurements: &Measurements, decisi
         let offered = measurements.load.offered;
         if let Some(total) = terms.amounts.total.map(u64::from)
             && offered < total
+            && run.info.crowd.is_none()
         {
             notes.push(worded(&Note::TotalMissed { offered, total }));
         }

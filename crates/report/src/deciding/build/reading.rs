@@ -24,6 +24,7 @@ use crate::measuring::emergency_stop::EmergencyStop;
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::majority::Majority;
 use crate::measuring::member_outages::MemberOutages;
+use crate::measuring::order_book::{OrderBook, Orders};
 use crate::measuring::sale_points::SalePoints;
 use crate::measuring::settling::Settling;
 use crate::measuring::statistics::{LoadModel, Statistics};
@@ -36,6 +37,8 @@ pub(super) struct Reading {
     /// Present if the load was a user's program.
     pub(super) program: Option<ProgramRecord>,
     pub(super) buyer_names: BuyerNames,
+    /// Present if the load was a crowd of fans.
+    pub(super) orders_of_fans: Option<Orders>,
 }
 
 /// What the judge learnt about the history, apart from its findings.
@@ -106,11 +109,13 @@ fn empty_statistics(run: &Run<'_>) -> Statistics {
     let mut statistics = Statistics::default();
     statistics.model = match run.terms() {
         _ if !has_orders => Some(LoadModel::Program),
+        _ if run.info.crowd.is_some() => Some(LoadModel::OpenLoop),
         Some(terms) if terms.arrivals.is_closed() => Some(LoadModel::ClosedLoop),
         Some(_) => Some(LoadModel::OpenLoop),
         None => None,
     };
     statistics.deliveries = Deliveries::new(&run.info);
+    statistics.wait_bound = run.terms().and_then(|terms| terms.wait_bound);
     statistics.drivers = run.info.drivers.clone();
     statistics.outages.may_idle = run.amounts().may_idle;
     statistics.concurrency.script_copies = run.info.script_copies;
@@ -118,7 +123,7 @@ fn empty_statistics(run: &Run<'_>) -> Statistics {
     statistics
 }
 
-/// Reads the history once. It is read again only after a restore, and to explain the anomalies of a sale.
+/// Reads the history once. It is read again only after a restore, to follow the fans of a crowd, and to explain the anomalies of a sale.
 pub(super) fn read(run: &Run<'_>) -> Result<Reading, ReportError> {
     let mut observers = Observers::new(run);
     let program_terms = run.terms().map(|terms| terms.program.clone()).unwrap_or_default();
@@ -144,6 +149,7 @@ pub(super) fn read(run: &Run<'_>) -> Result<Reading, ReportError> {
     }
     let buyer_names = buyer_names.finish();
     let findings = retell_anomalies(run, judgement.findings, &buyer_names)?;
+    let orders_of_fans = follow_fans(run, &restores)?;
 
     let record = Record {
         is_partial: !judgement.complete || judgement.missing_revisions > 0,
@@ -152,7 +158,7 @@ pub(super) fn read(run: &Run<'_>) -> Result<Reading, ReportError> {
         fault_windows: judgement.faults,
         losses,
     };
-    Ok(Reading { observers, findings, record, program, buyer_names })
+    Ok(Reading { observers, findings, record, program, buyer_names, orders_of_fans })
 }
 
 /// Runs the checks over the history, and passes each event to `observe` on the way. Returns the judgement and the restores.
@@ -194,6 +200,16 @@ fn count_losses(run: &Run<'_>, restores: &[RecordedRestore]) -> Result<Vec<Loss>
     let mut losses = Losses::new(&run.info.run_tag, restores);
     read_again(run.directory, &mut |events| events.iter().for_each(|event| losses.observe(event)))?;
     Ok(losses.finish())
+}
+
+/// Joins the orders of a crowd with the purchase records that survived every restore.
+fn follow_fans(run: &Run<'_>, restores: &[RecordedRestore]) -> Result<Option<Orders>, HistoryError> {
+    if run.info.crowd.is_none() {
+        return Ok(None);
+    }
+    let mut book = OrderBook::new(&run.info, restores);
+    read_again(run.directory, &mut |events| book.observe(events))?;
+    Ok(Some(book.finish()))
 }
 
 /// Explains the anomalies of a sale in terms of its tickets and orders.

@@ -8,6 +8,7 @@
 use itertools::Itertools as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::fate::{Demand, Fate, FateColumn, FateMetric};
 use ticketcd_base::settings::metric::{Clock, Metric, Resource, Statistic, Timed, Unit};
 use ticketcd_base::settings::period::{Period, When};
 use ticketcd_history::annotation::Purpose;
@@ -80,6 +81,15 @@ impl Interval {
 /// The quantiles of latency that are compared. The 99.9th percentile needs more operations than most runs have.
 const QUANTILES: [(Statistic, f64); 3] = [(Statistic::P50, 0.5), (Statistic::P95, 0.95), (Statistic::P99, 0.99)];
 
+/// The harms that no latency of purchases shows. They are compared if any run had them, and the other outcomes only if they are named.
+const HARMS: [FateMetric; 5] = [
+    FateMetric::WaitedOverBound(Demand::Fans),
+    FateMetric::Cell(Demand::Fans, Fate::GaveUp, FateColumn::Count),
+    FateMetric::Overtaken,
+    FateMetric::ChargedAfterLeaving,
+    FateMetric::Cell(Demand::Orders, Fate::SoldOut, FateColumn::WaitedOverBound),
+];
+
 /// What a figure is computed from in each second, whose length is given.
 type Part = fn(&SecondResult, f64) -> Interval;
 
@@ -140,6 +150,11 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
     for fault in disturbed_parts(&runs().collect::<Vec<_>>()) {
         measures.extend(COSTS.into_iter().filter_map(|metric| once(metric, fault)));
     }
+    let is_of_interest = |metric: &Metric| {
+        let has_occurred = runs().any(|run| run.figure(*metric).is_some_and(|figure| figure.value > 0.0));
+        named.contains(&metric.to_string()) || HARMS.map(Metric::Fates).contains(metric) && has_occurred
+    };
+    measures.extend(FateMetric::all().map(Metric::Fates).filter(is_of_interest).filter_map(|metric| once(metric, None)));
     measures.extend(members);
     measures
 }
@@ -200,7 +215,7 @@ pub(super) fn change(measure: &Measure, level: f64, resamples: usize) -> Option<
     Some(MetricChange {
         metric: measure.name(),
         unit,
-        more_is_better: unit == Unit::PerSecond,
+        more_is_better: metric.is_more_better(),
         baseline: before * scale,
         candidate: after * scale,
         change: change(before, after)?,

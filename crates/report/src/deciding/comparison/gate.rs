@@ -134,6 +134,10 @@ pub enum GateReason {
     LowerBound,
     /// The latency leaves out most operations of a run, because they failed.
     MostlyFailed,
+    /// The orders that were served are within the threshold, but those that found the tickets sold out are not.
+    SlowRefusals,
+    /// The metric is a latency or a rate, and a run was a staged sale, which has neither.
+    Staged,
     /// A run of the candidate has no figure for the metric.
     NotInCandidate,
     /// A run of the baseline has no figure for the metric.
@@ -241,8 +245,12 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure],
             Some(_) if fails_now && !failed_before => (undecided, GateReason::MostlyFailed),
             Some(change) => match judge(change, rule, is_required, is_suspect) {
                 (outcome, _) if failed_before && outcome != undecided => (undecided.filter(|_| is_required), GateReason::MostlyFailed),
+                (Some(GateOutcome::Passed), _) if metric.is_some_and(|metric| has_slower_refusals(metric, rule, baseline, candidate)) => {
+                    (undecided, GateReason::SlowRefusals)
+                }
                 judged => judged,
             },
+            None if metric.is_some_and(Metric::is_timing) && runs().any(|run| run.result.is_staged) => (undecided, GateReason::Staged),
             None if lacks(candidate) => (undecided, GateReason::NotInCandidate),
             None if lacks(baseline) => (undecided, GateReason::NotInBaseline),
             None => (undecided, GateReason::NotCompared),
@@ -324,6 +332,15 @@ fn judge(change: &MetricChange, rule: &GateRule, is_required: bool, is_suspect: 
         None if is_beyond(change.change) => (passed, GateReason::Unconfirmed),
         None => (passed, GateReason::Within),
     }
+}
+
+/// A latency is compared by the orders that were served, but it is also a bound on the wait for "sold out". This is whether that wait
+/// exceeds all of the baseline's figure by more than the threshold. Refusals that take a few milliseconds vary too much to tell.
+fn has_slower_refusals(metric: Metric, rule: &GateRule, baseline: &Side, candidate: &Side) -> bool {
+    const NOTICEABLE_MS: f64 = 100.0;
+    let before = baseline.iter().filter_map(|run| run.figure(metric)).map(|figure| figure.value).fold(0.0, f64::max);
+    let limit = (before * (1.0 + rule.threshold)).max(before + NOTICEABLE_MS);
+    candidate.iter().filter_map(|run| run.figure(metric)).any(|figure| figure.without_refusals().is_some() && figure.value > limit)
 }
 
 /// Whether a latency leaves out more failed operations than it includes. Failing fast is a cheap way to look fast.

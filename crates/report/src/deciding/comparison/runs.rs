@@ -38,7 +38,7 @@ impl Worsening {
         let is_geometric = matches!(metric, Metric::Latency { .. });
         let mean = |runs: &[f64]| if is_geometric { runs.iter().map(|run| run.max(1.0)).geometric_mean() } else { runs.mean() };
         let (before, after) = (mean(&baseline), mean(&candidate));
-        let sign = if metric.unit() == Unit::PerSecond { -1.0 } else { 1.0 };
+        let sign = if metric.is_more_better() { -1.0 } else { 1.0 };
         let is_spread_known = baseline.len() >= repetitions_min(metric).max(REPETITIONS_MIN);
         let has_logarithms = metric.unit() != Unit::Share && baseline.iter().all(|run| *run > 0.0);
         let freedom = (baseline.len() + candidate.len().max(REPETITIONS_MIN) - 2) as f64;

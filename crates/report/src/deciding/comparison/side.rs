@@ -201,7 +201,7 @@ impl Run {
             row: Some(MatrixRow { variant: String::new(), is_unsafe, ..MatrixRow::new(&result, String::new()) }),
             tool_profile: result.tool_profile,
             rejected_operations: result.rejected_operations(),
-            stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
+            stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty() && !result.is_staged).map(str::to_owned),
         };
         Ok(Self { described, result, directory: directory.to_owned(), settings, latency, incomplete_matrix: None })
     }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::fate::{Demand, Fate, FateColumn, FateMetric};
 use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic, Timed};
 use ticketcd_history::annotation::Purpose;
 
@@ -20,6 +21,21 @@ pub(crate) const UNSERVED_SHARE: f64 = 0.02;
 
 pub(crate) const MEMORY: Metric = Metric::Members(Resource::Memory);
 pub(crate) const WRITE_OUTAGE: Metric = Metric::Outage(Access::Write);
+pub(crate) const FANS_OVER_BOUND: Metric = Metric::Fates(FateMetric::WaitedOverBound(Demand::Fans));
+
+pub(crate) fn of_fans(fate: Fate, column: FateColumn) -> Metric {
+    Metric::Fates(FateMetric::Cell(Demand::Fans, fate, column))
+}
+
+pub(crate) fn has_crowd(variants: &[Variant]) -> bool {
+    all_runs(variants).any(|row| row.fans.is_some())
+}
+
+/// Whether the variants are to be told apart by their outages. Neither a strategy nor the place of the leader decides how long one lasts.
+pub(crate) fn is_about_outages(variants: &[Variant], ranked: &[&Variant]) -> bool {
+    let runs = || ranked.iter().flat_map(|variant| variant.measured());
+    runs().any(|row| !row.faults.is_empty()) && runs().map(|row| &row.strategy).all_equal() && !varies(variants, "move_leader.to")
+}
 
 /// Why throughput is no measure of speed.
 pub(crate) enum Ceiling<'a> {
@@ -37,6 +53,16 @@ pub(crate) fn criteria<'a>(variants: &[Variant], ranked: &[&'a Variant<'a>]) -> 
     if speed == Metric::Capacity {
         return (vec![speed], None);
     }
+    let outage = is_about_outages(variants, ranked).then_some(WRITE_OUTAGE);
+    // A crowd's rate mostly shows its arrivals, so what counts is how long the fans waited.
+    if has_crowd(variants) {
+        let have_waited = runs().any(|row| row.figure(FANS_OVER_BOUND).is_some_and(|fans| fans > 0.0));
+        let waits = [FateColumn::P99, FateColumn::P50].map(|column| of_fans(Fate::GotTickets, column));
+        return (have_waited.then_some(FANS_OVER_BOUND).into_iter().chain(outage).chain(waits).collect(), None);
+    }
+    if runs().any(|row| row.is_staged) {
+        return (Vec::from_iter(outage), None);
+    }
     let is_paced = |row: &MatrixRow| {
         row.load_model == Some(LoadModel::OpenLoop) && row.limited_by == Some(LimitKind::Nothing) && unserved_share(row) <= UNSERVED_SHARE
     };
@@ -52,11 +78,8 @@ pub(crate) fn criteria<'a>(variants: &[Variant], ranked: &[&'a Variant<'a>]) -> 
     } else {
         (Some(speed), main, Some(Ceiling::RateOf(paced)))
     };
-    // A fixed rate under faults is how outages are measured. Neither a strategy nor the place of the leader decides how long they last.
-    let has_outages = runs().any(|row| !row.faults.is_empty() && row.stall_caveat.is_none());
-    let is_about_outages = has_outages && runs().map(|row| &row.strategy).all_equal() && !varies(variants, "move_leader.to");
     let latencies = operation.into_iter().flat_map(|operation| [Statistic::P99, Statistic::P50].map(|of| response(operation, of)));
-    (is_about_outages.then_some(WRITE_OUTAGE).into_iter().chain(speed).chain(latencies).collect(), why)
+    (outage.into_iter().chain(speed).chain(latencies).collect(), why)
 }
 
 /// Whether the variant with the highest rate also sold clearly the most over its whole run. The others then had more tickets left, so the
@@ -87,7 +110,10 @@ pub(crate) fn rankings<'a>(ranked: &[&'a Variant<'a>], metrics: Vec<Metric>, tes
     let Some(second) = others.find(|ranking| !ranking.beaten.is_empty()) else { return vec![first] };
     // One of several metrics easily differs by chance, so it takes evidence to become the headline.
     let is_confirmed = second.runs >= second.runs_needed || tested.iter().any(|(metric, _)| *metric == second.metric);
-    if first.beaten.is_empty() && is_confirmed && second.metric != MEMORY { vec![second, first] } else { vec![first, second] }
+    // That the variants pay the same for the loss of a leader is the answer, whatever else differs between them.
+    let has_lost_leader = ranked.iter().flat_map(|variant| variant.values(Metric::LeaderOutage)).any(|outage| outage > 0.0);
+    let is_cost = first.metric == FANS_OVER_BOUND || first.metric == WRITE_OUTAGE && has_lost_leader;
+    if first.beaten.is_empty() && is_confirmed && !is_cost && second.metric != MEMORY { vec![second, first] } else { vec![first, second] }
 }
 
 fn unserved_share(row: &MatrixRow) -> f64 {

@@ -46,6 +46,9 @@ pub struct MatrixResult {
     pub seed: u64,
     /// How many times everything was to be run, each time with another seed.
     pub repetitions: u32,
+    /// The metric that the user chose to rank the variants by, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metric: Option<String>,
     /// Whether the matrix was interrupted by Ctrl-C, so that rows are missing or cut short.
     pub interrupted: bool,
     /// The runs, in their order.
@@ -123,6 +126,15 @@ pub struct MatrixRow {
     /// Whether ticketcd held operations back to protect an existing cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_slowed: bool,
+    /// Whether it was a staged sale, which has no latencies, and no rates among its `figures`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_staged: bool,
+    /// The size of the crowd, if the load was a crowd of fans.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fans: Option<u32>,
+    /// The bound of the metrics that end in `waited_over_bound`, in milliseconds. None without a sale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_bound_ms: Option<f64>,
     /// The run's objectives, and what was measured.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objectives: Vec<ObjectiveResult>,
@@ -225,12 +237,17 @@ impl MatrixResult {
             scenario,
             seed,
             repetitions,
+            metric: None,
             interrupted: false,
             rows,
             variants,
             not_run,
             verification: None,
         }
+    }
+
+    pub fn named_metric(&self) -> Option<Metric> {
+        self.metric.as_ref()?.parse().ok()
     }
 
     /// Adds a run, and takes its `label` off the runs that were not made.
@@ -306,7 +323,7 @@ impl MatrixRow {
             settings: Vec::new(),
             timed: lines.map(|line| (line.operation.name(), line.count)).into_grouping_map().max().into_iter().collect(),
             rejected_operations: result.rejected_operations(),
-            stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
+            stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty() && !result.is_staged).map(str::to_owned),
             disturbed_share: disturbance(&result.resources, result.members.len()),
             has_violation: result.first_violation(None).is_some(),
             is_unsafe: false,
@@ -315,7 +332,8 @@ impl MatrixRow {
             slow_start_seconds: result.load.slow_start.map(|start| start.seconds),
             leader_share: leader_share(result),
             shop_processes: has_built_in_shop.then(|| result.drivers.len().max(1) as u64),
-            limited_by: Some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by),
+            limited_by: Some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by)
+                .filter(|_| !result.is_staged),
             sold_out_share: result.load.sold_out as f64 / result.load.orders().max(1) as f64,
             // The members of an existing cluster leave no log in the run directory.
             local_members: result.members.iter().filter(|member| member.log.is_some() && result.pods.is_empty()).count() as u64,
@@ -330,6 +348,9 @@ impl MatrixRow {
             exit_code: result.exit_code,
             stopped_early: result.was_cut_short(),
             was_slowed: result.was_slowed(),
+            is_staged: result.is_staged,
+            fans: result.crowd.map(|crowd| crowd.fans),
+            wait_bound_ms: result.fates.as_ref().map(|fates| fates.wait_bound_ms),
             objectives: result.objectives.clone(),
             operations: result.load.achieved,
             faults: result.coverage.faults.clone(),

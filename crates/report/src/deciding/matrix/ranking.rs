@@ -1,6 +1,6 @@
 //! Variants in the order of one metric, and which of them the runs can tell apart.
 
-use ticketcd_base::settings::metric::{Metric, Statistic, Timed, Unit};
+use ticketcd_base::settings::metric::{Metric, Statistic, Timed};
 
 use super::variants::Variant;
 use crate::deciding::spread::Median;
@@ -17,6 +17,9 @@ const OUTAGE_REPETITIONS_MIN: usize = 6;
 /// With fewer than [`REPETITIONS_MIN`] runs on a side, a smaller change is no result.
 pub(crate) const SPREAD_OF_RUNS: f64 = 0.2;
 
+/// An election timeout is random, so one or two runs of the same plan often differ by this much in their outages, and in what follows from them.
+const SPREAD_OF_ELECTIONS: f64 = 0.5;
+
 /// The ranges of a few runs often miss each other by chance, but rarely by more than this.
 const GAP_OF_FEW_RUNS: f64 = 0.05;
 
@@ -24,6 +27,8 @@ const GAP_OF_FEW_RUNS: f64 = 0.05;
 pub(crate) fn repetitions_min(metric: Metric) -> usize {
     match metric {
         Metric::Outage(_) | Metric::LeaderOutage | Metric::FailedRequests => OUTAGE_REPETITIONS_MIN,
+        // The length of an outage decides how many wait, and for how long.
+        Metric::Fates(_) => OUTAGE_REPETITIONS_MIN,
         // A single stall decides the tail of a run's watch latency, so it varies as widely as an outage.
         Metric::Latency { operation: Timed::Delivery(_), statistic: Statistic::P99, .. } => OUTAGE_REPETITIONS_MIN,
         Metric::Members(_) | Metric::Capacity | Metric::Latency { operation: Timed::Delivery(_), .. } => REPETITIONS_MIN,
@@ -61,11 +66,12 @@ impl<'a> Ranking<'a> {
             Some(Entry { variant, position, figure: variant.median(metric)?, spread: Median::of(variant.values(metric))? })
         };
         let mut entries: Vec<Entry> = variants.iter().enumerate().map(entry).collect::<Option<_>>()?;
-        let sign = if metric.unit() == Unit::PerSecond { -1.0 } else { 1.0 };
+        let sign = if metric.is_more_better() { -1.0 } else { 1.0 };
         entries.sort_by(|one, other| (sign * one.figure.value).total_cmp(&(sign * other.figure.value)));
         let runs = variants.iter().map(|variant| variant.values(metric).len()).min()?;
         let runs_needed = repetitions_min(metric).max(REPETITIONS_MIN);
         let gap = match runs {
+            ..REPETITIONS_MIN if runs_needed == OUTAGE_REPETITIONS_MIN => SPREAD_OF_ELECTIONS,
             _ if runs < runs_needed => SPREAD_OF_RUNS,
             ..OUTAGE_REPETITIONS_MIN => GAP_OF_FEW_RUNS,
             _ => 0.0,
@@ -84,9 +90,10 @@ impl<'a> Ranking<'a> {
     /// Whether a variant that was left out of the ranking looks clearly better than the leader, who then is no winner.
     pub(crate) fn is_outdone_by(&self, unranked: &Variant) -> bool {
         let (Some(leader), Some(rival)) = (self.leaders.first(), unranked.median(self.metric)) else { return false };
-        match self.metric.unit() {
-            Unit::PerSecond => rival.value > leader.figure.value * (1.0 + SPREAD_OF_RUNS),
-            _ => leader.figure.value > rival.value * (1.0 + SPREAD_OF_RUNS) && !rival.is_lower_bound(),
+        if self.metric.is_more_better() {
+            rival.value > leader.figure.value * (1.0 + SPREAD_OF_RUNS)
+        } else {
+            leader.figure.value > rival.value * (1.0 + SPREAD_OF_RUNS) && !rival.is_lower_bound()
         }
     }
 }

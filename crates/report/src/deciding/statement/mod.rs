@@ -207,8 +207,7 @@ impl fmt::Display for Statement<'_> {
             Self::NothingSold(load) => {
                 let orders = [load.order_counts().unsold(), nonzero_counts(&[(load.sold, "sold later")])].concat().join(", ");
                 let orders = if orders.is_empty() { "no order was placed" } else { &orders };
-                let remedy = "Use a longer load.duration, more stock (dataset.tickets, dataset.stock, or a catalogue's quantities) or \
-                              fewer buyers (load.buyers)";
+                let remedy = "Use a longer or lighter load, or more stock (dataset.tickets, dataset.stock, or a catalogue's quantities)";
                 write!(out, "Nothing was sold in the measurement window ({orders}), so the run did not test selling. {remedy}.")
             }
             Self::MostShed { offer, has_faults } => write!(
@@ -233,7 +232,7 @@ impl fmt::Display for Statement<'_> {
             Self::TooFewInFlight { fault, in_flight, minimum, unit } => {
                 let when = fault.map_or_else(|| "At the peak".to_owned(), |fault| format!("When fault {fault} began"));
                 let (had, minimum) = (counted(*in_flight, unit), count((*minimum).into()));
-                let remedy = "Add clients (load.buyers) or lower the minimum";
+                let remedy = "Add clients (load.buyers) or fans, or lower the minimum";
                 write!(out, "{when}, the load had {had} in flight, but load.in_flight_min demands {minimum}. {remedy}.")
             }
             Self::Environment(stopped) => write!(out, "{stopped}"),

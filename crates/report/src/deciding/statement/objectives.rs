@@ -3,6 +3,7 @@
 use std::fmt;
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::fate::Demand;
 use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::settings::period::Period;
 use ticketcd_base::settings::types::Objective;
@@ -110,18 +111,18 @@ impl Judged<'_> {
             None if self.outcome == ObjectiveOutcome::Unknown => explain_unknown(&figure.precision),
             None if figure.is_lower_bound() => figure.unmeasured().lower_bounds(),
             None => {
-                let others = if slow_refusals(figure).is_some() { " besides those responses" } else { "" };
+                let others = if slow_refusals(figure).is_some() { " besides those orders" } else { "" };
                 samples.filter(|_| figure.is_uncertain).map(|samples| format!("based on only {samples}{others}"))
             }
         }
     }
 }
 
-/// Why a figure is higher than the summary's latency, which leaves sold-out responses out.
+/// Why a figure is higher than the latency of the orders that were served.
 fn slow_refusals(figure: &Figure) -> Option<String> {
     let value = figure.without_refusals()?;
     let [with, without] = [figure.value, value].map(|value| Figure { value, is_uncertain: false, ..figure.clone() }.with_unit());
-    (with != without).then(|| format!("an objective also counts slow sold-out responses, and without them it was {without}"))
+    (with != without).then(|| format!("that is for the orders that found the tickets sold out; for the others it was {without}"))
 }
 
 impl fmt::Display for NotMeasured {
@@ -148,6 +149,10 @@ impl fmt::Display for NotMeasured {
             Self::NoGrant => "only the workload `coordination` times its locks, and only if it has a `hold` time",
             Self::NoTransaction => "only the workload `kv` counts keys, and only if it has transactions",
             Self::OnlyAccepted => "the shop does not show when it sold the orders that it accepted",
+            Self::Staged => "a staged sale has no timings, because ticketcd holds purchases for its faults; use --fans",
+            Self::OtherDemand(Demand::Fans) => "the load was a crowd of fans, whose metrics begin with `fans`",
+            Self::OtherDemand(Demand::Orders) => "the load was not a crowd of fans; use --fans, or a metric that begins with `orders`",
+            Self::NoSuchFate => "nobody had that outcome, so there is no wait; use `waited_over_bound` in place of the percentile",
             Self::NoOrder => "no order was placed",
             Self::NothingEnded => "no operation ended",
         })
@@ -202,6 +207,10 @@ fn explain_unfinished(unfinished: &Unfinished) -> Option<String> {
         Unfinished::Growth => return Some("the size passed the bound between two samples, around the end of that phase".to_owned()),
         Unfinished::KeepAlive => return Some("a keep-alive failed, so it is not known when its lease was due".to_owned()),
         Unfinished::Collectors => return Some("some writes timed out, or never reached a member's watch".to_owned()),
+        Unfinished::Waits => return Some("some orders timed out, were never sent or did not finish".to_owned()),
+        Unfinished::UnlistedOrders => {
+            ("the shop does not show whether some orders took effect", "describe its list of orders, with their keys, in shop.orders")
+        }
         Unfinished::Outage => ("the load ended before an outage did, so the rest of it was not measured", "raise load.duration"),
         Unfinished::Lease => ("the run ended while a lease was overdue", "raise load.duration"),
         Unfinished::Watchers => {

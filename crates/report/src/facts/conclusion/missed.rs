@@ -39,6 +39,9 @@ pub(super) fn advice(result: &RunResult) -> String {
         _ if has_saturated_thread(&result.resources) => {
             "ticketcd itself was the bottleneck, so lower the load or give it a faster CPU before you draw conclusions about etcd."
         }
+        _ if is_due_to_contention(&misses, result) && result.crowd.is_some() => {
+            "The fans mostly waited for each other, so try another --strategy."
+        }
         _ if is_due_to_contention(&misses, result) => "The buyers mostly waited for each other, so try another --strategy or fewer buyers.",
         Some(share) if misses.iter().all(|miss| miss.may_be_due_to_others(share, result)) => {
             "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions."
@@ -55,7 +58,7 @@ pub(super) fn advice(result: &RunResult) -> String {
 
 /// Whether buyers who compete for the same keys set the pace of a sale, and no fault can explain the misses instead.
 fn is_due_to_contention(misses: &[Miss<'_>], result: &RunResult) -> bool {
-    let is_about_pace = |miss: &Miss<'_>| matches!(miss.metric, Metric::Latency { .. } | Metric::PurchasesPerSecond);
+    let is_about_pace = |miss: &Miss<'_>| matches!(miss.metric, Metric::Latency { .. } | Metric::PurchasesPerSecond | Metric::Fates(_));
     let is_contended = result.is_sale() && matches!(result.limited_by.by, LimitKind::Conflicts | LimitKind::Lock);
     is_contended && misses.iter().all(|miss| is_about_pace(miss) && (result.faults.is_empty() || miss.was_missed_before_faults(result)))
 }
@@ -124,10 +127,11 @@ impl<'run> Miss<'run> {
                     .iter()
                     .filter_map(|fault| fault.availability_during.as_ref().or(fault.availability.as_ref())?.write_outage);
                 let longest_outage_ms = outages.map(|outage| outage.seconds * 1e3).fold(0.0, f64::max);
-                let longest_hold_ms = result.faults.iter().filter_map(|fault| fault.held_seconds).fold(0.0, f64::max) * 1e3;
-                let is_due_to_fault = longest_outage_ms.max(longest_hold_ms) >= self.bound.max(SCHEDULING_DELAY_MS);
+                let is_due_to_fault = longest_outage_ms >= self.bound.max(SCHEDULING_DELAY_MS);
                 !is_below_network && !is_due_to_fault && before.is_none_or(|before| before.is_lower_bound() || before.value >= self.bound)
             }
+            // A fault makes fans wait and lose their place on any machine.
+            Metric::Fates(_) => !result.has_faults(),
             Metric::FailedShare | Metric::UnknownShare | Metric::FailedRequests => {
                 2 * result.unexplained_failures() >= result.load.failed_operations
             }

@@ -20,6 +20,8 @@ pub(super) struct Latencies<'run> {
     window: &'run Window,
     by_purpose: BTreeMap<Purpose, BothClocks>,
     sold_purchases: Option<BothClocks>,
+    /// The orders that were answered "sold out", and all that were due after the sell-out.
+    without_stock: Option<BothClocks>,
 }
 
 struct BothClocks {
@@ -31,8 +33,6 @@ struct BothClocks {
 struct Tally {
     clock: Clock,
     all: Distribution,
-    /// The same with the sold-out responses, once there is one.
-    with_refusals: Option<Distribution>,
     by_member: BTreeMap<MemberIndex, Distribution>,
     /// The operations that were cut short before they reached a member. They might have gone to any of them.
     unrouted: Distribution,
@@ -49,20 +49,18 @@ impl BothClocks {
         self.response.add(sample);
         self.service.add(sample);
     }
+
+    fn on(&self, clock: Clock) -> &Tally {
+        if clock == Clock::Response { &self.response } else { &self.service }
+    }
 }
 
 impl Tally {
     fn new(clock: Clock) -> Self {
-        Self { clock, all: Distribution::new(clock), with_refusals: None, by_member: BTreeMap::new(), unrouted: Distribution::new(clock) }
+        Self { clock, all: Distribution::new(clock), by_member: BTreeMap::new(), unrouted: Distribution::new(clock) }
     }
 
     fn add(&mut self, sample: &Sample) {
-        if sample.is_refusal() {
-            self.with_refusals.get_or_insert_with(|| self.all.clone());
-        }
-        if let Some(with_refusals) = &mut self.with_refusals {
-            with_refusals.add(&Sample { order: None, ..*sample });
-        }
         self.all.add(sample);
         match sample.member {
             Some(member) => self.by_member.entry(member).or_insert_with(|| Distribution::new(self.clock)).add(sample),
@@ -74,8 +72,15 @@ impl Tally {
 
 impl<'run> Latencies<'run> {
     pub(super) fn collect(statistics: &'run Statistics, window: &'run Window) -> Self {
-        let mut latencies = Self { statistics, window, by_purpose: BTreeMap::new(), sold_purchases: None };
-        for sample in statistics.samples.due(window.due()).filter(|sample| sample.counts_in(window)) {
+        let mut latencies = Self { statistics, window, by_purpose: BTreeMap::new(), sold_purchases: None, without_stock: None };
+        for sample in statistics.samples.due(window.due()) {
+            if sample.purpose == Purpose::Purchase && (sample.is_refusal() || window.is_sold_out(sample.due)) {
+                // Without its result, a sold-out response is timed like any other.
+                latencies.without_stock.get_or_insert_default().add(&Sample { order: None, ..sample });
+            }
+            if !sample.counts_in(window) {
+                continue;
+            }
             latencies.by_purpose.entry(sample.purpose).or_default().add(&sample);
             // An order that failed might have been a sale, so the figure of the sales must know of it.
             let is_failed_order = sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Error;
@@ -92,7 +97,7 @@ impl<'run> Latencies<'run> {
             Timed::SoldPurchase => self.sold_purchases.as_ref()?,
             Timed::Delivery(_) => return None,
         };
-        Some(if clock == Clock::Response { &both.response } else { &both.service })
+        Some(both.on(clock))
     }
 
     /// Deliveries to watches have no samples, so their figures come from the `lines`.
@@ -105,7 +110,7 @@ impl<'run> Latencies<'run> {
                 None => figure,
             });
         }
-        let Tally { all, with_refusals, .. } = self.tally(operation, clock).ok_or(NotMeasured::NoLatency)?;
+        let Tally { all, .. } = self.tally(operation, clock).ok_or(NotMeasured::NoLatency)?;
         let is_of_sales = operation == Timed::SoldPurchase;
         if all.count() == 0 && all.unmeasured.sold_out > 0 && all.unmeasured.rejected == 0 {
             return Err(NotMeasured::SoldOut);
@@ -113,13 +118,16 @@ impl<'run> Latencies<'run> {
         if all.count() == 0 || is_of_sales && self.statistics.sales.is_empty() {
             return Err(if is_of_sales { NotMeasured::NoLatency } else { NotMeasured::NothingTimed });
         }
-        // A bound must hold both with and without the sold-out responses, because a buyer may also wait long for a refusal.
-        let slower = with_refusals.as_ref().filter(|with_refusals| with_refusals.at_least(statistic) > all.at_least(statistic));
+        // A bound on purchases must also hold for the orders that found nothing to buy, or slow refusals could hide behind the sales.
+        let without_stock = self.without_stock.as_ref().filter(|_| operation == Timed::All(Purpose::Purchase));
+        let without_stock = without_stock.map(|both| &both.on(clock).all).filter(|orders| orders.count() > 0);
+        let slower = without_stock.filter(|orders| orders.at_least(statistic) > all.at_least(statistic));
+        let at_most = |orders: &Distribution| orders.clone().at_most_with_errors(statistic);
         let deciding = slower.unwrap_or(all);
         let precision = Precision::Operations {
             timed: all.count(),
             unmeasured: deciding.unmeasured,
-            at_most: all.clone().at_most_with_errors(statistic).max(deciding.at_most(statistic)),
+            at_most: at_most(all).max(without_stock.map_or(0.0, at_most)),
             is_lower_bound: deciding.is_lower_bound(statistic),
             timeout: self.timeout(operation),
             without_refusals: slower.map(|_| all.at_least(statistic)),

@@ -51,6 +51,8 @@ impl<'run> Part<'run> {
         let exact = |value: f64, samples: u64| Ok(Figure::exact(value, metric.unit()).based_on(samples));
         let latencies = || self.latencies.get_or_init(|| Latencies::collect(statistics, window));
         match metric {
+            _ if statistics.is_staged && metric.is_timing() => Err(NotMeasured::Staged),
+            Metric::Fates(metric) => statistics.fates.as_ref().ok_or(NotMeasured::NoOrder)?.measure(metric),
             Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. }
                 if window.is_sold_out(window.from) && !operation.is_housekeeping() =>
             {

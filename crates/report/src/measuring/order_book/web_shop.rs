@@ -18,6 +18,7 @@ pub(super) struct WebShopBooks {
     offers: Vec<(String, String)>,
     events: BTreeMap<String, Balance>,
     is_complete: bool,
+    has_whole_list: bool,
     last_order_at: Nanos,
 }
 
@@ -50,12 +51,17 @@ impl Balance {
 
 impl WebShopBooks {
     pub(super) fn new(shop: WebShopInfo) -> Self {
-        Self { shop, offers: Vec::new(), events: BTreeMap::new(), is_complete: shop.uses_keys, last_order_at: 0 }
+        Self { shop, offers: Vec::new(), events: BTreeMap::new(), is_complete: shop.uses_keys, has_whole_list: false, last_order_at: 0 }
     }
 
     /// Whether the books are ticketcd's keys, and not the shop's list.
     pub(super) fn are_in_etcd(&self) -> bool {
         self.shop.uses_keys
+    }
+
+    /// Whether the list shows of every order if it took effect.
+    pub(super) fn shows_each_order(&self) -> bool {
+        self.has_whole_list && self.shop.lists_keys
     }
 
     /// Returns the part of an order that an entry of the list tells, if the entry has the order's key.
@@ -66,7 +72,10 @@ impl WebShopBooks {
                 self.events.entry(offer.event.to_text()).or_default().prices.insert(offer.kind.to_text(), Cents(offer.price_cents));
             }
             WebShopEvent::Listed(entry) => return self.add_listed(entry),
-            WebShopEvent::Read { list_doubt, .. } => self.is_complete |= self.shop.lists_orders && list_doubt.is_none(),
+            WebShopEvent::Read { list_doubt, .. } => {
+                self.has_whole_list = self.shop.lists_orders && list_doubt.is_none();
+                self.is_complete |= self.has_whole_list;
+            }
             _ => {}
         }
         None

@@ -91,6 +91,8 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::RunsNeeded(runs) => format!("{went}, but judging it needs {runs} runs on each side"),
         GateReason::LowerBound => format!("{went}, and a figure marked ≥ may be any amount higher"),
         GateReason::MostlyFailed => format!("{name} leaves out most operations of a run, because they failed"),
+        GateReason::SlowRefusals => format!("{went} for the orders that were served, but \"sold out\" took far longer in a candidate run"),
+        GateReason::Staged => format!("a staged sale has no {name}, because ticketcd holds purchases for its faults; use --fans"),
         GateReason::NotInCandidate => format!("a candidate run did not measure {name}"),
         GateReason::NotInBaseline => format!("a baseline run did not measure {name}"),
         GateReason::NotCompared => format!("these runs cannot be compared by {name}; --verbose lists the metrics that you can gate on"),

@@ -2,6 +2,7 @@
 
 use askama::Template;
 use itertools::Itertools as _;
+use ticketcd_base::settings::fate::{Demand, Fate, FateColumn, FateMetric};
 use ticketcd_base::settings::metric::{Clock, Metric, Timed};
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::Purpose;
@@ -13,7 +14,7 @@ use crate::facts::Facts;
 use crate::facts::timeline::Series;
 use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;
-use crate::numbers::{count, precise_percent, rate};
+use crate::numbers::{count, precise_percent, rate, whole};
 use crate::rendering::document::{self, Format};
 use crate::rendering::html::{CLASSES, Chart, Intervals, Line, mean};
 use crate::rendering::matrix::curves::Curves;
@@ -48,16 +49,35 @@ pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askam
 /// A row for each run, under its name.
 pub(crate) fn run_table<'a>(runs: impl Iterator<Item = (&'a str, &'a MatrixRow)> + Clone) -> Table {
     let is_sale = runs.clone().any(|(_, row)| row.buyers_tried > 0);
+    if runs.clone().any(|(_, row)| row.fans.is_some()) {
+        return table_of_crowds(runs);
+    }
     let figures = if is_sale { &["#orders sold", "#buyers served", "#most to one buyer"][..] } else { &["#throughput"] };
     let mut table = Table::new(&[&["run", "!verdict", "etcd", "#seed"], figures].concat()).named("many variants");
     for (name, row) in runs {
         let speed = row.figure(if is_sale { Metric::PurchasesPerSecond } else { Metric::OperationsPerSecond }).map(rate);
         let served = format!("{} of {}", count(row.buyers_served), count(row.buyers_tried));
         let figures = [speed, Some(served), row.largest_share.map(precise_percent)].map(|cell| cell.unwrap_or_else(|| "-".to_owned()));
-        let names = [name, verdict_word(row.verdict), &row.etcd_version, &row.seed.to_string()].map(str::to_owned);
-        table.row(row.verdict.tone().class, link(row), names.into_iter().chain(figures));
+        table.row(row.verdict.tone().class, link(row), names(name, row).into_iter().chain(figures));
     }
     table
+}
+
+/// What became of the fans in each run.
+fn table_of_crowds<'a>(runs: impl Iterator<Item = (&'a str, &'a MatrixRow)>) -> Table {
+    let fates = [Fate::GotTickets, Fate::SoldOut, Fate::GaveUp];
+    let headings = ["run", "!verdict", "etcd", "#seed", "#fans", "#got tickets", "#sold out", "#gave up"];
+    let mut table = Table::new(&headings).named("many variants");
+    for (name, row) in runs {
+        let counts = fates.map(|fate| row.figure(Metric::Fates(FateMetric::Cell(Demand::Fans, fate, FateColumn::Count))));
+        let figures = [row.fans.map(f64::from)].into_iter().chain(counts).map(|figure| figure.map_or_else(|| "-".to_owned(), whole));
+        table.row(row.verdict.tone().class, link(row), names(name, row).into_iter().chain(figures));
+    }
+    table
+}
+
+fn names(name: &str, row: &MatrixRow) -> [String; 4] {
+    [name, verdict_word(row.verdict), &row.etcd_version, &row.seed.to_string()].map(str::to_owned)
 }
 
 /// What is drawn of a run: an id, a title, a unit, and a value for each second of the counted load.
@@ -90,7 +110,8 @@ pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
     let each = lines.iter().flat_map(|(_, runs)| runs).map(|(run, _)| run.interval_seconds).max().unwrap_or(1);
     let chart = |(id, title, unit, values): &Curve| {
         let line = |((name, runs), class): (&Mean<'_>, &'static str)| {
-            let runs: Vec<Vec<Option<f64>>> = runs.iter().map(|(run, latency)| in_intervals(each, run, &values(run, latency))).collect();
+            let timed = runs.iter().filter(|(run, _)| run.has_timings);
+            let runs: Vec<Vec<Option<f64>>> = timed.map(|(run, latency)| in_intervals(each, run, &values(run, latency))).collect();
             let seconds = runs.iter().map(Vec::len).max().unwrap_or(0);
             Line::new(name, class, (0..seconds).map(|second| mean(runs.iter().filter_map(|run| run.get(second)))))
         };

@@ -57,7 +57,7 @@ pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, sh
     let decided = comparison.metrics.iter().filter(|change| change.runs_needed.is_none() && !is_striking(change));
     let tested = decided.filter_map(|change| Some((change.metric.parse().ok()?, better_side(change.outcome)))).collect_vec();
     let sides = sides(comparison);
-    let mut choice = Choice::new(&sides, &tested);
+    let mut choice = Choice::new(&sides, &tested, None);
     let claimed = choice.claimed;
     let unconfirmed = inconclusive(comparison).find(|change| claimed.is_some() && change.of() == claimed);
     if let Some(headline) = choice.sentences.first_mut().filter(|_| unconfirmed.is_some()) {

@@ -112,12 +112,13 @@ fn columns(faults: &Faults<'_>) -> Vec<Column> {
     };
     let length = |length_seconds: f64| milliseconds(length_seconds * 1e3);
     let unit = faults.in_flight_unit;
+    let moment = if faults.meet_crowd { ", at the peak" } else { "" };
     let columns = [
         column("at", &|fault| Some(fault.start_seconds.map_or_else(|| "not injected".to_owned(), seconds))),
         column("lasted", &|fault| Some(length(fault.end_seconds? - fault.start_seconds?))),
         column("sold by then", &|fault| fault.tickets_sold.map(count)),
         column("purchases held before", &|fault| fault.held_seconds.map(length)),
-        column(&format!("{}s in flight", unit.noun), &|fault| fault.in_flight.map(unit.count).map(count)),
+        column(&format!("{}s in flight{moment}", unit.noun), &|fault| faults.in_flight(fault).map(count)),
         column("without leader", &|fault| fault.without_leader.map(Outage::length)),
         column("write outage", &write_outage),
         column("read outage", &|fault| fault.cost?.reads.map(Outage::length)),

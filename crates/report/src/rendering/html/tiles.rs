@@ -1,6 +1,7 @@
 //! The headline figures of a run. A figure that violates a rule or misses an objective is highlighted.
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::fate::FateMetric;
 use ticketcd_base::settings::metric::{Access, Metric};
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
@@ -8,7 +9,8 @@ use crate::deciding::statement::objectives;
 use crate::facts::Facts;
 use crate::facts::tickets::Health;
 use crate::measuring::latency::{LatencyLine, Statistic};
-use crate::numbers::{count, counted, list, milliseconds, money, precise_percent, rate, seconds};
+use crate::numbers::{count, counted, list, money, precise_percent, rate, seconds};
+use crate::rendering::fate_table::bound;
 use crate::rendering::load_lines::basis;
 use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
 use crate::rendering::tickets::{UNPROVED, sell_out};
@@ -16,9 +18,6 @@ use crate::table::{BAD, capitalized};
 
 /// The class of a tile whose figure has the colour of the failed operations in the charts.
 const ERRORS: &str = "errors";
-
-/// Two latencies that differ by less than this share are the same figure to a reader.
-const SAME_SHARE: f64 = 0.01;
 
 /// The most tiles in a single row, and in each of several rows.
 const SINGLE_ROW_MAX: usize = 5;
@@ -49,13 +48,11 @@ pub(super) struct Tile {
     pub(super) class: &'static str,
     /// The metric by which an objective refers to this figure.
     metric: Option<Metric>,
-    /// Its value if it is a latency. A tile leaves out the slow sold-out responses that an objective counts, so it may be within the bound.
-    latency_ms: Option<f64>,
 }
 
 impl Tile {
     fn new(name: &str, value: String, remark: String) -> Self {
-        Self { name: name.to_owned(), value, remark, class: "", metric: None, latency_ms: None }
+        Self { name: name.to_owned(), value, remark, class: "", metric: None }
     }
 
     fn bad(name: &str, value: String, remark: String) -> Self {
@@ -66,7 +63,7 @@ impl Tile {
     fn of_latency(name: &str, line: &LatencyLine, remark: &str) -> Self {
         let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
         let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
-        Self { latency_ms: Some(line.p99_ms), ..Self::new(name, p99, format!("p50 {p50}{remark}")).showing(metric) }
+        Self::new(name, p99, format!("p50 {p50}{remark}")).showing(metric)
     }
 
     fn showing(self, metric: Metric) -> Self {
@@ -74,9 +71,7 @@ impl Tile {
     }
 
     fn shows(&self, objective: &ObjectiveResult) -> bool {
-        let is_same_value =
-            self.latency_ms.zip(objective.measured).is_none_or(|(shown, judged)| (shown - judged).abs() <= SAME_SHARE * shown);
-        objective.phase.is_steady() && self.metric.is_some_and(|metric| metric.to_string() == objective.metric) && is_same_value
+        objective.phase.is_steady() && self.metric.is_some_and(|metric| metric.to_string() == objective.metric)
     }
 }
 
@@ -85,7 +80,9 @@ pub(super) fn tiles(facts: Facts<'_>) -> Vec<Tile> {
     let mut tiles = [tickets(facts), revenue(facts)].into_iter().flatten().collect_vec();
     if facts.has_load() {
         tiles.extend(
-            [throughput(facts), Some(errors(facts)), latency(facts), write_outage(facts), watch_latency(facts)].into_iter().flatten(),
+            [throughput(facts), Some(errors(facts)), waits(facts).or_else(|| latency(facts)), write_outage(facts), watch_latency(facts)]
+                .into_iter()
+                .flatten(),
         );
     }
     for objective in facts.objectives().iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed) {
@@ -167,7 +164,7 @@ fn errors(facts: Facts<'_>) -> Tile {
         clauses.push(format!("{} failed afterwards", count(failures.later)));
     }
     // The error rate doesn't count orders that succeeded after a retry, so the tile mentions the retries.
-    clauses.extend(facts.delays().resent_transactions.map(|resent| format!("{} resent", counted(resent, "transaction"))));
+    clauses.extend(facts.resent_transactions().map(|resent| format!("{} resent", counted(resent, "transaction"))));
     let value = failures.share.map_or_else(|| "–".to_owned(), precise_percent);
     // Errors violate no guarantee, but a green verdict must not hide them.
     let class = if facts.series().has_unserved { ERRORS } else { "" };
@@ -178,12 +175,18 @@ fn errors(facts: Facts<'_>) -> Tile {
     Tile { class, ..tile }
 }
 
+/// The table below the tiles has a sale's percentiles.
+fn waits(facts: Facts<'_>) -> Option<Tile> {
+    let fates = facts.fates()?;
+    let name = format!("Waited over {}", bound(fates.wait_bound_ms));
+    let tile = Tile::new(&name, fates.over_bound().in_cell(), format!("of {}", counted(fates.total(), fates.of.singular())));
+    Some(tile.showing(Metric::Fates(FateMetric::WaitedOverBound(fates.of))))
+}
+
 fn latency(facts: Facts<'_>) -> Option<Tile> {
     let line = facts.main_latency()?;
-    let refusals = if line.unmeasured.sold_out > 0 { "; sold-out responses are left out" } else { "" };
-    let held = facts.delays().longest_hold.map(|(_, held)| format!("; includes holds by ticketcd of up to {}", milliseconds(held * 1e3)));
     let name = format!("{} latency, p99", capitalized(&operation_title(line.operation)));
-    Some(Tile::of_latency(&name, line, &format!("{refusals}{}", held.unwrap_or_default())))
+    Some(Tile::of_latency(&name, line, ""))
 }
 
 fn write_outage(facts: Facts<'_>) -> Option<Tile> {

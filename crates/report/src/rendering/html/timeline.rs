@@ -24,7 +24,8 @@ const SECONDS_MIN: usize = 10;
 pub(super) struct Timeline {
     axis: Axis,
     faults: Option<Swimlane>,
-    charts: [Chart; 2],
+    /// The throughput and the latency, unless the sale was staged.
+    charts: Vec<Chart>,
     /// Whether their few whole seconds would spread sales over outages, and show no failures that the curve of the sale lacks.
     is_coarse: bool,
     members: Vec<Swimlane>,
@@ -55,7 +56,7 @@ impl Timeline {
         });
         Some(Self {
             faults: if is_below_sale { None } else { faults::swimlane(facts, &axis) },
-            charts: [throughput(facts, time), latency(facts, time)],
+            charts: if series.has_timings { vec![throughput(facts, time), latency(facts, time)] } else { Vec::new() },
             is_coarse: is_below_sale && series.intervals.len() < SECONDS_MIN && !series.has_unserved,
             legend: legend.dedup().collect(),
             members: members.collect(),
@@ -69,7 +70,7 @@ impl Timeline {
 
     /// Whether the tiles or the curve of the sale show better what the charts have.
     fn is_brief(&self) -> bool {
-        self.is_coarse || !self.charts.iter().any(Chart::has_several_columns)
+        !self.charts.is_empty() && (self.is_coarse || !self.charts.iter().any(Chart::has_several_columns))
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) fn load_charts(facts: Facts<'_>, time: TimeAxis) -> Vec<Chart> {
         level_line(facts, "purchase transactions", "three", |second| second.transactions_in_flight),
     ];
     let charts = [
-        requests(facts, time),
+        requests(facts, time).filter(|_| facts.series().has_timings),
         by_second(
             facts,
             time,
@@ -30,7 +30,7 @@ pub(super) fn load_charts(facts: Facts<'_>, time: TimeAxis) -> Vec<Chart> {
             &format!("In flight at the end of each {}", time.intervals(&facts.series()).noun()),
             in_flight.into_iter().flatten(),
         ),
-        by_second(facts, time, "offered", "Operations per second, with every response", offered),
+        by_second(facts, time, "offered", "Operations per second, with every response", offered).filter(|_| facts.series().has_timings),
     ];
     charts.into_iter().flatten().collect()
 }

@@ -121,8 +121,8 @@ fn the_counts_add_up_and_all_outputs_agree() {
         assert!(page.contains("include timeouts and shed operations in every row"));
         let orders = stored.load.order_counts();
         assert_eq!(orders.sold + orders.sold_out + orders.declined + orders.failed, stored.load.orders());
-        // The orders that fail here all time out, so only the declined ones lack a latency.
-        assert_eq!(text.contains(&format!(" {} declined operation", orders.declined)), orders.declined > 0, "{text}");
+        let refused = text.lines().find_map(|line| line.strip_prefix("  refused ")?.split_whitespace().next());
+        assert_eq!(refused.unwrap_or("0"), orders.declined.to_string(), "{text}");
         let row = text.lines().find(|line| line.starts_with("  purchase ")).unwrap();
         assert_eq!(row.split_whitespace().nth(2), Some(orders.failed.to_string().as_str()), "a declined order has not failed: {text}");
     }

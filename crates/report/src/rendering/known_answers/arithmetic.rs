@@ -12,7 +12,6 @@ use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::statistics::LoadModel;
-use crate::rendering::load_lines::{Choice, Diagnoses};
 
 const THAW: Nanos = 6_000 * MS;
 
@@ -323,12 +322,8 @@ fn a_latency_says_that_it_leaves_out_refusals() {
     let mut history = History::lasting(1_000 * MS);
     history.order(0, MS, OrderOutcome::SoldOut, &[], false);
     history.order(0, 200 * MS, OrderOutcome::Sold { revision: 2 }, &[], true);
-    let lines = crate::rendering::load_lines::overview(
-        (&history.into_run().report.result).into(),
-        Choice { is_short: false, mentions_only_buyer: true, diagnoses: Diagnoses::All },
-    );
-    let (_, parts) = lines.iter().find(|(label, _)| *label == "Latency").unwrap();
-    assert!(parts[0].ends_with("200 ms") && parts.concat().contains("sold-out responses are left out"), "{parts:?}");
+    let text = history.into_run().summary();
+    assert!(text.contains("got tickets 1 200 ms 200 ms 0 sold out"), "{text}");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Synthetic histories of a load, and the run directories that are made of them.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
+use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, LoadSample, Phase, PhaseBegan, ShedOperation};
@@ -15,6 +17,7 @@ use crate::deciding::build::{Report, build};
 use crate::deciding::objectives::{ObjectiveResult, judge};
 use crate::deciding::terms::{ProgramTerms, Terms};
 use crate::measuring::latency::{Clock, LatencyLine, Timed, line_of};
+use crate::rendering::summary;
 use crate::writing::write;
 
 pub(super) const MS: Nanos = 1_000_000;
@@ -33,6 +36,7 @@ pub(super) struct History {
     /// Whether the load is a user's program.
     pub(super) is_program: bool,
     pub(super) script_copies: Option<u32>,
+    pub(super) is_staged: bool,
 }
 
 pub(super) fn failure(code: &str, message: &str) -> CallOutcome {
@@ -58,6 +62,7 @@ impl History {
             arrivals: None,
             is_program: false,
             script_copies: None,
+            is_staged: false,
         }
     }
 
@@ -122,25 +127,17 @@ impl History {
 
     /// Writes the history, which ends a second after its load, and then all result files.
     pub(super) fn into_run(mut self) -> Run {
-        let directory = tempfile::tempdir().unwrap();
-        let run = RunDir::new(directory.path());
         let program = self.is_program.then(|| ProgramInfo { name: "program".to_owned(), ..ProgramInfo::default() });
-        run.write_info(&RunInfo {
+        let info = RunInfo {
             format_version: FORMAT_VERSION,
             members: self.members,
             program,
             script_copies: self.script_copies,
+            is_staged: self.is_staged,
             ..RunInfo::default()
-        })
-        .unwrap();
-        std::fs::write(run.scenario(), self.arrivals.unwrap_or_default()).unwrap();
+        };
         self.events.push(Event::Ended(Ended { at: self.length + 1_000 * MS, interrupted: false, stopped: None }));
-        let mut history = HistoryWriter::create(&run.history()).unwrap();
-        self.events.iter().for_each(|event| history.append(event).unwrap());
-        history.finish(run.bound_files().unwrap()).unwrap();
-        let report = build(directory.path(), terms).unwrap();
-        write(&report, directory.path()).unwrap();
-        Run { report, directory }
+        Run::of(&info, &self.events, self.arrivals.unwrap_or_default())
     }
 }
 
@@ -153,6 +150,7 @@ pub(super) fn terms(_: &str, arrivals: &str) -> Result<Terms, toml::de::Error> {
         known: Vec::new(),
         arrivals: toml::from_str(arrivals)?,
         buyers: 10,
+        wait_bound: None,
         in_flight_min: None,
         reaches: Vec::new(),
         members: Pinning::Pinned,
@@ -170,6 +168,30 @@ pub(super) struct Run {
 }
 
 impl Run {
+    /// Writes a run directory, and then all result files. `arrivals` is as in [`History`].
+    pub(super) fn of(info: &RunInfo, events: &[Event], arrivals: &str) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let run = RunDir::new(directory.path());
+        run.write_info(info).unwrap();
+        std::fs::write(run.scenario(), arrivals).unwrap();
+        let mut history = HistoryWriter::create(&run.history()).unwrap();
+        events.iter().for_each(|event| history.append(event).unwrap());
+        history.finish(run.bound_files().unwrap()).unwrap();
+        let report = build(directory.path(), terms).unwrap();
+        write(&report, directory.path()).unwrap();
+        Self { report, directory }
+    }
+
+    /// One of its result files.
+    pub(super) fn file(&self, name: &str) -> String {
+        std::fs::read_to_string(self.directory.path().join(name)).unwrap()
+    }
+
+    /// Its summary on a terminal, with single spaces between the words.
+    pub(super) fn summary(&self) -> String {
+        summary::render(&self.report.result, Screen::plain(400)).split_whitespace().join(" ")
+    }
+
     pub(super) fn line(&self, purpose: Purpose, clock: Clock) -> &LatencyLine {
         line_of(&self.report.result.latency, Timed::All(purpose), &"steady".into(), clock).unwrap()
     }

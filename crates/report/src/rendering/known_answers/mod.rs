@@ -2,6 +2,7 @@
 
 mod agreement;
 mod arithmetic;
+mod fans;
 mod history;
 mod members;
 mod naive;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use itertools::{Itertools as _, iproduct};
 use proptest::prelude::*;
 use proptest::sample::select;
+use ticketcd_base::settings::fate::{self, Demand, FateColumn, FateMetric};
 use ticketcd_base::settings::metric::{Access, Clock, DiskWrite, Metric, Resource, Statistic, Timed};
 use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
@@ -270,11 +271,38 @@ impl<'history> Naive<'history> {
                 Some([least, elections.iter().filter(|spans| may_count(&spans[1])).count()].map(|count| count as f64))
             }
             Metric::LeaseLateness => self.lease_lateness(),
+            Metric::Fates(metric) => self.of_orders(metric),
             Metric::FailedRequests => self.failed_requests(window),
             Metric::Members(resource) => {
                 highest((0..7).map(|member| self.resource(resource, MemberIndex(member), window).and_then(exactly)))
             }
         }
+    }
+
+    /// These histories have no crowd, so `fans.rs` has the second definition of the fans' metrics.
+    fn of_orders(&self, metric: FateMetric) -> Expected {
+        let orders = self.timings.iter().filter(|timing| timing.purpose == Purpose::Purchase);
+        if metric.demand() == Demand::Fans || orders.clone().next().is_none() {
+            return None;
+        }
+        let fate_of = |timing: &Timing<'_>| match (timing.fate, timing.order) {
+            (Fate::Error | Fate::TimedOut, _) => fate::Fate::Failed,
+            (_, Some(OrderOutcome::Sold { .. })) => fate::Fate::GotTickets,
+            (_, Some(OrderOutcome::SoldOut)) => fate::Fate::SoldOut,
+            (_, Some(OrderOutcome::Conflict)) => fate::Fate::GaveUp,
+            _ => fate::Fate::Unfinished,
+        };
+        let (fate, column) = match metric {
+            FateMetric::Cell(_, fate, column) => (Some(fate), column),
+            _ => (None, FateColumn::WaitedOverBound),
+        };
+        let waits = orders.filter(|timing| fate.is_none_or(|fate| fate == fate_of(timing))).map(|timing| ms(timing.done - timing.due));
+        exactly(match column {
+            FateColumn::Count => waits.count() as f64,
+            FateColumn::P50 => of_values(Statistic::P50, waits)?,
+            FateColumn::P99 => of_values(Statistic::P99, waits)?,
+            FateColumn::WaitedOverBound => waits.filter(|wait| *wait > 1_000.0).count() as f64,
+        })
     }
 
     fn latency(&self, operation: Timed, clock: Clock, statistic: Statistic, member: Option<MemberIndex>, window: &Window) -> Expected {
@@ -290,7 +318,8 @@ impl<'history> Naive<'history> {
         let mut timings = self.timings.iter().filter(is_meant).filter(is_timed).filter(is_here);
         let took = |timing: &Timing<'_>| ms(timing.done - if clock == Clock::Response { timing.due } else { timing.sent });
         let value = of_values(statistic, timings.clone().filter(|timing| !timing.is_refusal()).map(took))?;
-        let value = value.max(of_values(statistic, timings.clone().map(took))?);
+        let of_refusals = of_values(statistic, timings.clone().filter(|timing| timing.is_refusal()).map(took));
+        let value = of_refusals.map_or(value, |of_refusals| value.max(of_refusals));
         // Had the operations that were cut short taken longer, they might have been closer to the mean.
         let least = if statistic == Statistic::Stddev && timings.any(|timing| timing.fate != Fate::Succeeded) { 0.0 } else { value };
         Some([least, value]).filter(|_| operation != Timed::SoldPurchase || member.is_some() || self.timings.iter().any(is_sold))
@@ -481,7 +510,8 @@ pub(super) fn metrics_of_plans(statistic: Statistic, clock: Clock) -> Vec<Metric
     let others = Metric::descriptions()
         .map(|(metric, _)| metric)
         .filter(|metric| !matches!(metric, Metric::KeysPerSecond | Metric::GrantsPerSecond));
-    others.chain(disks).chain(latencies).chain(deliveries).collect()
+    let fates = FateMetric::all().filter(|metric| metric.demand() == Demand::Orders).map(Metric::Fates);
+    others.chain(disks).chain(latencies).chain(deliveries).chain(fates).collect()
 }
 
 /// Whether an objective can ask for a metric in a window.
@@ -544,6 +574,8 @@ fn every_metric_of_a_run_directory_equals_its_naive_definition() {
     for (metric, name) in Metric::all() {
         match stored.figures.get(metric, &Period::Steady) {
             Some(figure) => objections.extend(naive.objection(metric, &load, &Ok(figure.clone()))),
+            // No single run has both fans and other orders, or every outcome.
+            None if matches!(metric, Metric::Fates(_)) && naive.expected(metric, &load).is_none() => {}
             None => objections.extend([format!("{name} was not measured")]),
         }
     }

@@ -6,7 +6,7 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::driver::Paused;
-use ticketcd_history::event::{Event, FaultEvent, FaultStage, Interrupted};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, Interrupted, ShedOperation};
 use ticketcd_history::fault::{FaultAction, Link, LinkChange, ProcessOperation};
 use ticketcd_history::request::{Response, ResponseBody};
 use ticketcd_history::run_info::MemberInfo;
@@ -52,7 +52,7 @@ fn assert_outcomes(run: &Run, expected: &[(&str, ObjectiveOutcome)]) {
 
 #[track_caller]
 fn assert_says(run: &Run, phrases: &[&str]) {
-    let text = summary::render(&run.report.result, Screen::plain(400));
+    let text = run.summary();
     for phrase in phrases {
         assert!(text.contains(phrase), "{phrase:?} is not in:\n{text}");
     }
@@ -82,11 +82,10 @@ fn the_figures_describe_the_time_in_which_there_was_something_to_sell() {
     assert_says(
         &run,
         &[
-            "125 = 100 sold + 25 failed",
+            "got tickets 100 1.0 s 1.0 s 0 sold out 20,000 1.0 ms 1.0 ms 0 failed 25 10 ms 10 ms 0",
             "25 of 125 operations (20% until the last sale)",
             "50/s (100 orders sold in 2.0 s)",
-            "p50 1.0 s",
-            "8.0 s with nothing to sell: 20,000 more sold-out responses and 1 other failed operation",
+            "8.0 s with nothing to sell: 20,000 sold-out responses and 1 other failed operation",
         ],
     );
     assert_metrics_agree(&run, &run.report.result, "purchase.response.p95");
@@ -114,7 +113,7 @@ fn refusals_for_another_event_dilute_no_share() {
     for metric in ["failed_share", "unknown_share", "conflict_share"] {
         assert_eq!(run.decide(&format!("{metric} below 1%")).measured, Some(0.25), "{metric}");
     }
-    assert_says(&run, &["50 of 200 operations (25% without sold-out responses)", "sold-out responses are left out", "50 orders gave up"]);
+    assert_says(&run, &["50 of 200 operations (25% without sold-out responses)", "sold out 10,000", "50 orders gave up"]);
     assert_metrics_agree(&run, &run.report.result, "purchase.response.p95");
 }
 
@@ -124,7 +123,52 @@ fn a_slow_refusal_still_counts_against_a_bound() {
     refuse(&mut history, (0..10).map(|number| number * MS), 3_000 * MS);
     let run = history.into_run();
     assert_outcomes(&run, &[("purchase.response.p99 below 2s", Missed), ("purchase.sold.response.p99 below 2s", Met)]);
-    assert!(run.decide("purchase.response.p99 below 2s").sentence.contains("slow sold-out responses, and without them it was 1.0 s"));
+    assert!(run.decide("purchase.response.p99 below 2s").sentence.contains("found the tickets sold out; for the others it was 1.0 s"));
+}
+
+#[test]
+fn slow_refusals_hide_neither_behind_the_sales_nor_behind_the_sell_out() {
+    let mut few = sale();
+    refuse(&mut few, (0..3).map(|number| number * MS), 3_000 * MS);
+    let mut late = sale();
+    refuse(&mut late, (0..400).map(|number| (2_001 + number) * MS), 3_000 * MS);
+    for (history, refusals) in [(few, 3), (late, 400)] {
+        let run = history.into_run();
+        let too_many = format!("orders.waited_over_bound below {refusals}");
+        assert_outcomes(&run, &[("purchase.response.p95 below 2s", Missed), ("orders.got_tickets.p99 below 2s", Met), (&too_many, Missed)]);
+        assert_says(&run, &[&format!("sold out {refusals} 3.0 s 3.0 s {refusals}")]);
+    }
+}
+
+#[test]
+fn an_order_that_timed_out_or_was_shed_has_a_row_with_lower_bounds() {
+    let mut history = sale();
+    history.order(0, 500 * MS, OrderOutcome::Unknown, &[timeout()], true);
+    history.shed(1_000 * MS, 1, vec![ShedOperation { due: 10 * MS, waited: 1_500 * MS }]);
+    let run = history.into_run();
+    assert_says(&run, &["102 orders", "failed 1 ≥500 ms ≥500 ms ≥0", "shed (never sent) 1 ≥1.5 s ≥1.5 s 1"]);
+    let outcomes = [1, 2, 3].map(|bound| run.decide(&format!("orders.waited_over_bound below {bound}")).outcome);
+    assert_eq!(outcomes, [Missed, Unknown, Met]);
+}
+
+#[test]
+fn a_staged_sale_has_no_latency_or_rate_in_any_output() {
+    let mut history = sale();
+    history.is_staged = true;
+    history.fault(1_000 * MS, 4_000 * MS);
+    let run = history.into_run();
+    let timings = ["purchase.response.p99 below 1h", "purchases_per_second above 0", "orders.waited_over_bound below 1"];
+    assert_outcomes(&run, &timings.map(|objective| (objective, Unknown)));
+    assert_outcomes(&run, &[("orders.got_tickets.count above 99", Met), ("failed_share below 1%", Met)]);
+    let result = &run.report.result;
+    let verbose = summary::render_with(result, summary::Verbosity::Verbose, Screen::plain(80));
+    for text in [verbose, run.file("summary.md"), run.file("report.html")] {
+        assert!(text.contains("for timings, use --fans"), "{text}");
+        for timing in ["p50", "p99", "Throughput", "per second", "10/s", "aited over"] {
+            assert!(!text.contains(timing), "{timing:?} is in:\n{text}");
+        }
+    }
+    assert!(result.latency.is_empty() && !run.file("latency.hlog").contains("purchase"));
 }
 
 #[test]
@@ -171,7 +215,10 @@ fn an_order_that_a_script_loses_has_failed() {
     (0..100).for_each(|_| history.order(MS, 2 * MS, rejected(RejectionCause::ScriptFailed, "the script ended"), &[], false));
     let run = history.into_run();
     assert_outcomes(&run, &[("failed_share below 49%", Missed)]);
-    assert_says(&run, &["100 sold + 100 lost to script errors", "100 of 200 operations (50%), most often with \"the script ended\""]);
+    assert_says(
+        &run,
+        &["failed 100", "100 orders were lost to script errors", "100 of 200 operations (50%), most often with \"the script ended\""],
+    );
 }
 
 #[test]
@@ -196,7 +243,7 @@ fn what_ctrl_c_cuts_short_is_unfinished_and_belongs_to_no_fault() {
         history.order(7_000 * MS, 9_001 * MS, outcome, &[timeout()], true);
     }
     let run = history.into_run();
-    assert_says(&run, &["104 = 101 sold + 1 failed + 2 unfinished"]);
+    assert_says(&run, &["104 orders", "got tickets 101 ", "failed 1 ", "unfinished 2 "]);
     assert_eq!(run.report.result.faults[0].failed_operations, Some(1));
 }
 

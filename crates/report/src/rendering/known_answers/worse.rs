@@ -4,6 +4,7 @@ use itertools::{Itertools as _, iproduct};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
+use ticketcd_base::settings::fate::{Fate, FateColumn, FateMetric};
 use ticketcd_base::settings::metric::{Clock, Metric, Statistic, Timed, Unit};
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::{Bound, Span};
@@ -16,7 +17,7 @@ use crate::deciding::matrix::variants::variants;
 use crate::deciding::matrix::{MatrixResult, MatrixRow};
 use crate::deciding::objectives::{ObjectiveOutcome, judge_one};
 use crate::deciding::result::{RunResult, RunVerdict};
-use crate::measuring::figure::{Figure, Measured};
+use crate::measuring::figure::{Figure, Measured, Precision};
 use crate::measuring::metrics::measure;
 use crate::measuring::windows::Window;
 use crate::testing::seeded;
@@ -100,6 +101,13 @@ impl Harm {
     }
 }
 
+/// Whether a metric may rightly fall when an order fails and so moves to another row. The number of failures and the long waits of all
+/// rows together must not.
+fn is_of_one_row(metric: Metric) -> bool {
+    let Metric::Fates(FateMetric::Cell(_, fate, column)) = metric else { return false };
+    fate != Fate::Failed || matches!(column, FateColumn::P50 | FateColumn::P99)
+}
+
 /// The end of a figure's range that decides whether an objective is met.
 fn worst(figure: &Figure) -> f64 {
     if figure.unit == Unit::PerSecond { -figure.value } else { figure.range()[1] }
@@ -125,6 +133,20 @@ fn newly_met(metric: Metric, before: &Measured, after: &Measured) -> Option<Stri
     let [before, after] = [before, after].map(|measured| judge_one(&objective, measured, false, None));
     (before.outcome != ObjectiveOutcome::Met && after.outcome == ObjectiveOutcome::Met)
         .then(|| format!("at first {}; then {}", before.sentence, after.sentence))
+}
+
+/// A bound on purchases holds for two groups of orders. This is the figure of those that were served, which is what must not improve when
+/// an order joins or leaves the group that found the tickets sold out.
+fn of_served_orders(measured: Measured) -> Measured {
+    let figure = measured?;
+    if !matches!(figure.precision, Precision::Operations { .. }) {
+        return Ok(figure);
+    }
+    Ok(Figure { precision: Precision::Exact, value: figure.compared_value(), ..figure })
+}
+
+fn is_of_all_purchases(metric: Metric) -> bool {
+    matches!(metric, Metric::Latency { operation: Timed::All(Purpose::Purchase), .. })
 }
 
 /// A run of a matrix: its rate, and its verdict.
@@ -162,14 +184,18 @@ proptest! {
         let plans = [plan.clone(), harm.done_to(&plan)];
         // An order that fails instead of being refused joins the orders that a share is taken of. It is `failed_share` that rises then.
         let refusals = |plan: &Plan| plan.operations.iter().filter(|operation| (operation.kind, operation.end) == (Kind::SoldOut, End::Served)).count();
-        let has_more_orders = |metric: Metric| metric == Metric::UnknownShare && refusals(&plans[1]) < refusals(&plans[0]);
+        let has_lost_refusal = refusals(&plans[1]) < refusals(&plans[0]);
+        let has_more_orders = |metric: Metric| metric == Metric::UnknownShare && has_lost_refusal;
+        let has_new_failure = plans[0].operations.iter().zip(&plans[1].operations).any(|(before, after)| before.end != after.end);
+        let has_other_orders = |metric: Metric| has_more_orders(metric) || has_new_failure && is_of_one_row(metric);
         let [before, after] = plans.each_ref().map(|plan| plan.measured(&plan.history()));
         // A new fault shortens the calm phases around it, so they are no longer the same phases.
         let (windows, later) = (before.0.timeline.windows(), after.0.timeline.windows());
         let is_same = |window: &&Window| later.iter().any(|other| (&other.name, other.from, other.until) == (&window.name, window.from, window.until));
         for (window, metric) in iproduct!(windows.iter().filter(is_same), metrics_of_plans(statistic, clock)) {
-            if applies(metric, window) && !harm.may_improve(metric, window) && !has_more_orders(metric) {
+            if applies(metric, window) && !harm.may_improve(metric, window) && !has_other_orders(metric) {
                 let [before, after] = [&before, &after].map(|(statistics, lines)| measure(metric, &window.name, statistics, lines));
+                let before = if has_lost_refusal && is_of_all_purchases(metric) { of_served_orders(before) } else { before };
                 let met = newly_met(metric, &before, &after);
                 prop_assert!(met.is_none(), "in `{}`, {}", window.name, met.unwrap());
             }
@@ -197,12 +223,15 @@ proptest! {
                 Metric::Outage(_) | Metric::LeaderOutage => true,
                 // Its term can also date an election more precisely, and so move it into another phase.
                 Metric::LeaderChanges => !window.is_whole_load,
+                // These describe the refusals themselves.
+                Metric::Fates(FateMetric::Cell(_, Fate::SoldOut, FateColumn::P50 | FateColumn::P99)) => true,
                 // A shed operation has no kind, and is given one by the mix of the others.
-                Metric::Latency { .. } | Metric::SlowestMember { .. } => has_shed,
+                Metric::Latency { .. } | Metric::SlowestMember { .. } | Metric::Fates(_) => has_shed,
                 _ => false,
             };
             if applies(metric, window) && !may_improve {
                 let [before, after] = [&before, &after].map(|(statistics, lines)| measure(metric, &window.name, statistics, lines));
+                let before = if is_of_all_purchases(metric) { of_served_orders(before) } else { before };
                 let met = newly_met(metric, &before, &after);
                 prop_assert!(met.is_none(), "in `{}`, {}", window.name, met.unwrap());
             }
@@ -230,7 +259,10 @@ proptest! {
                 _ => matches!(metric.unit(), Unit::PerSecond | Unit::Share),
             };
             if applies(metric, window) && is_of_sale {
-                let [before, after] = [&before, &after].map(|(statistics, lines)| measure(metric, &window.name, statistics, lines).ok().map(|figure| figure.range()));
+                let figures = [&before, &after].map(|(statistics, lines)| measure(metric, &window.name, statistics, lines));
+                // The later orders must meet a bound on purchases too, but they change nothing about those that were served.
+                let figures = if is_of_all_purchases(metric) { figures.map(of_served_orders) } else { figures };
+                let [before, after] = figures.map(|figure| figure.ok().map(|figure| figure.range()));
                 prop_assert_eq!(before, after, "{} in `{}`", metric, window.name);
             }
         }

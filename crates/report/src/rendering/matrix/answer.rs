@@ -1,14 +1,18 @@
 //! Which variant did best: the sentence that says so, and what limits that statement.
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::fate::{Fate, FateColumn};
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_history::names::StrategyName;
 
 use super::columns::title;
+use super::cost_text::cost_to_fans;
 use super::distance_text::costs;
 use super::leader_text::{one_sided, unequal_leaders};
 use crate::deciding::matrix::MatrixRow;
-use crate::deciding::matrix::criteria::{Ceiling, UNSERVED_SHARE, criteria, rankings, sold_out_share};
+use crate::deciding::matrix::criteria::{
+    Ceiling, FANS_OVER_BOUND, UNSERVED_SHARE, WRITE_OUTAGE, criteria, has_crowd, is_about_outages, of_fans, rankings, sold_out_share,
+};
 use crate::deciding::matrix::effects::effects;
 use crate::deciding::matrix::ranking::{Ranking, Tested};
 use crate::deciding::matrix::variants::{Variant, all_runs};
@@ -30,10 +34,10 @@ pub(super) struct Answer<'a> {
     pub(super) ranking: Option<Ranking<'a>>,
 }
 
-pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer<'a> {
+pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Option<Metric>) -> Answer<'a> {
     let is_settled = |variant: &&Variant| variant.unsettled_because().is_none() || variants.len() == 1;
     let (ranked, unranked): (Vec<&Variant>, Vec<_>) = variants.iter().filter(|variant| variant.is_sound()).partition(is_settled);
-    let (metrics, ceiling) = criteria(variants, &ranked);
+    let (metrics, ceiling) = named.map_or_else(|| criteria(variants, &ranked), |metric| (vec![metric], None));
     let rankings = rankings(&ranked, metrics, tested);
     let has_excluded = variants.iter().any(|variant| variant.worst_run().is_some_and(|row| !row.is_correct()));
     let passed = variants.iter().filter(|variant| variant.worst_run().is_some_and(MatrixRow::is_correct));
@@ -43,27 +47,35 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
         [] if variants.len() == 1 => sentences.push("At least one run was invalid, did not finish or did not pass the checks.".to_owned()),
         [] => sentences.push("No variant can be ranked.".to_owned()),
         // A sale that sells out is a test of correctness more than of speed.
-        _ if has_excluded && sold_out_share(&ranked) > SOLD_OUT_SHARE => {
+        _ if has_excluded && named.is_none() && sold_out_share(&ranked) > SOLD_OUT_SHARE => {
             sentences.push(format!("Only {} passed the checks.", list(passed.map(Variant::name), "and")));
         }
         _ if rankings.is_empty() => sentences.push("The runs have no figure by which the variants can be ranked.".to_owned()),
+        _ if named.is_none() => sentences.extend(cost_to_fans(&ranked)),
         _ => {}
     }
+    // The fans' waits also depend on their timeouts, so the outage is given as etcd's part of the cost.
+    let leads_with_waits = named.is_none() && rankings.first().is_some_and(|first| first.metric == FANS_OVER_BOUND);
+    let adds_outage = leads_with_waits && ranked.len() > 1 && is_about_outages(variants, &ranked);
     let among = match (has_excluded, unranked.is_empty()) {
         (_, false) => " among the ranked variants",
         (true, true) => " among the variants that passed",
         (false, true) => "",
     };
-    let effects =
+    let by_setting =
         rankings.first().filter(|_| ranked.len() > 1).map(|first| (effects(variants, &ranked, &unranked, first.metric), first.metric));
     let (distance, costs) = rankings.first().and_then(|first| costs(variants, &ranked, first.metric, tested)).unzip();
     sentences.extend(costs.into_iter().flatten());
     // With several settings, the best of all variants would hide that the winner may depend on the load.
-    if let Some((effects, metric)) = effects.filter(|(effects, _)| !effects.is_empty()) {
+    if let Some((of_settings, metric)) = by_setting.filter(|(effects, _)| !effects.is_empty()) {
         // An unsettled variant needs no mention here, because no winner is named where it looks better.
         let among = if has_excluded { among } else { "" };
-        let others = effects.iter().filter(|effect| Some(&effect.factor) != distance.as_ref());
+        let others = of_settings.iter().filter(|effect| Some(&effect.factor) != distance.as_ref());
         sentences.extend(others.map(|effect| effect.sentence(metric, ranked[0], among)));
+        if adds_outage {
+            let on_outage = effects(variants, &ranked, &unranked, WRITE_OUTAGE);
+            sentences.extend(on_outage.iter().map(|effect| effect.sentence(WRITE_OUTAGE, ranked[0], among)));
+        }
     } else if distance.is_none() {
         if let Some(first) = rankings.first() {
             let better = list(unranked.iter().filter(|variant| first.is_outdone_by(variant)).map(|variant| variant.name()), "and");
@@ -74,8 +86,16 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
             );
         }
         sentences.extend(rankings.iter().zip([among, " among these"]).map(|(ranking, among)| ranking.sentence(among)));
+        if adds_outage && rankings.iter().all(|ranking| ranking.metric != WRITE_OUTAGE) {
+            sentences.extend(Ranking::of(&ranked, WRITE_OUTAGE, tested).map(|ranking| ranking.sentence(among)));
+        }
     }
     sentences.extend(ceiling.map(explain));
+    if all_runs(variants).any(|row| row.is_staged) {
+        sentences.push(
+            "A staged sale has no timings, because ticketcd holds purchases for its faults. To compare speed, use --fans.".to_owned(),
+        );
+    }
     let ranking = rankings.into_iter().next();
     let winners = ranking.iter().filter(|ranking| !ranking.beaten.is_empty()).flat_map(|ranking| &ranking.leaders);
     let mut doubts = Vec::from_iter(unequal_leaders(variants));
@@ -120,6 +140,7 @@ fn shop_processes(variants: &[Variant]) -> Option<String> {
     Some(match counts[..] {
         _ if variants.len() == 1 => return None,
         [] => return None,
+        [1] if has_crowd(variants) && !has_batches => return None,
         [1] if has_batches => {
             "The shop ran as one process, which `batched` relies on. To try several, add `--vary load.drivers=1,4`.".to_owned()
         }
@@ -151,6 +172,11 @@ fn next_step(Ranking { runs, runs_needed, leaders, .. }: &Ranking) -> Option<Str
 
 /// Turning clients away is a cheap way to look fast.
 fn unserved(winner: &Variant) -> Option<String> {
+    if let Some(crowd) = winner.measured().find_map(|row| row.fans) {
+        let gave_up = winner.median(of_fans(Fate::GaveUp, FateColumn::Count))?;
+        let is_many = gave_up.value > UNSERVED_SHARE * f64::from(crowd);
+        return is_many.then(|| format!("Even with {}, {} fans gave up.", winner.name(), gave_up.with_unit()));
+    }
     let shares = [
         (Metric::FailedShare, "operations failed"),
         (Metric::ShedShare, "operations were shed"),

@@ -1,11 +1,12 @@
 //! A choice between variants, as a matrix and `compare` show it in every output: the answer, then a row for each variant.
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::fate::FateMetric;
 use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_base::terminal::Screen;
 
 use super::answer::{Answer, answer};
-use super::columns::{FSYNC, metrics, needs_steady_state, title};
+use super::columns::{FSYNC, metrics, needs_steady_state};
 use super::link;
 use crate::deciding::matrix::ranking::Tested;
 use crate::deciding::matrix::variants::{Variant, all_runs};
@@ -46,8 +47,9 @@ enum Column {
 }
 
 impl<'a> Choice<'a> {
-    pub(crate) fn new(variants: &'a [Variant<'a>], tested: &Tested) -> Self {
-        let Answer { sentences, tone, ranking } = answer(variants, tested);
+    /// The variants are ranked by the `named` metric, if the user has chosen one.
+    pub(crate) fn new(variants: &'a [Variant<'a>], tested: &Tested, named: Option<Metric>) -> Self {
+        let Answer { sentences, tone, ranking } = answer(variants, tested, named);
         let ranked =
             ranking.iter().flat_map(|ranking| ranking.leaders.iter().chain(&ranking.beaten)).map(|entry| entry.variant.id).collect();
         let claimed = ranking.as_ref().filter(|ranking| !ranking.beaten.is_empty()).map(|ranking| ranking.metric);
@@ -65,7 +67,9 @@ impl<'a> Choice<'a> {
         let is_repeated = self.variants.iter().any(|variant| variant.measured().count() > 1);
         let mut medians = self.main.iter().copied().map(Column::Median);
         let range = self.main.first().copied().filter(|_| is_repeated).map(Column::Range);
-        let limit = self.variants.iter().find_map(bottleneck).map(|_| Column::Bottleneck);
+        // What a fault costs a crowd does not depend on the bottleneck between the faults.
+        let is_about_cost = all_runs(self.variants).any(|row| row.fans.is_some() && !row.faults.is_empty());
+        let limit = self.variants.iter().find_map(bottleneck).filter(|_| !is_about_cost).map(|_| Column::Bottleneck);
         let main = [Some(Column::Verdict), medians.next(), range].into_iter().flatten().chain(medians).chain(limit).collect_vec();
         let answer = self.sentences.split_first().map(|(first, rest)| Block::Answer {
             headline: first.clone(),
@@ -99,7 +103,8 @@ impl<'a> Choice<'a> {
             settings => settings.iter().map(|setting| (variant.short_key(setting).to_owned(), setting.value.clone())).unzip(),
         };
         let keys = self.variants.iter().take(1).flat_map(|variant| names(variant).0);
-        let headings = keys.chain(columns.iter().map(|column| column.heading())).collect_vec();
+        let sample = self.variants.iter().find_or_first(|variant| !variant.runs.is_empty());
+        let headings = keys.chain(sample.iter().flat_map(|sample| columns.iter().map(|column| column.heading(sample)))).collect_vec();
         let mut table = Table::new(&headings.iter().map(String::as_str).collect_vec()).named("many variants");
         // The values of a setting have an order of their own, but strategies have none.
         let is_sorted = self.is_between_strategies();
@@ -131,6 +136,7 @@ impl<'a> Choice<'a> {
         let meanings = [
             (Metric::ConflictShare, "gave up: the share of orders whose buyers stopped retrying, or stopped waiting for a lock"),
             (Metric::AttemptsPerSuccess, "attempts: transactions sent per successful one; above 1, clients had to try again"),
+            (Metric::Fates(FateMetric::Overtaken), "overtaken fans: they came in time, but lost their tickets to fans who came later"),
             (FSYNC, "fsync p99: taken from the slowest member's histogram, and only as exact as its buckets"),
         ];
         notes.extend(meanings.into_iter().filter(|(metric, _)| shown.contains(metric)).map(|(_, meaning)| meaning.to_owned()));
@@ -141,7 +147,7 @@ impl<'a> Choice<'a> {
         notes.extend(medians.iter().any(Figure::is_lower_bound).then(|| LOWER_BOUND.to_owned()));
         let (settled, unsettled): (Vec<_>, Vec<_>) = self.variants.iter().partition(|variant| variant.unsettled_because().is_none());
         notes.extend((!unsettled.is_empty()).then(|| UNSETTLED.to_owned()));
-        let has_late_sales = settled.into_iter().flat_map(Variant::measured).any(|row| row.sold_late > row.sold / 20);
+        let has_late_sales = settled.into_iter().flat_map(Variant::measured).any(|row| !row.is_staged && row.sold_late > row.sold / 20);
         notes.extend(has_late_sales.then(|| SOLD_LATE.to_owned()));
         let starts = all_runs(self.variants).filter_map(|row| row.slow_start_seconds);
         notes.extend(starts.clone().reduce(f64::max).map(|longest| {
@@ -153,7 +159,8 @@ impl<'a> Choice<'a> {
             (sum > 0).then(|| counted(sum, "failed or declined operation") + &whose)
         };
         let rejected = list(self.variants.iter().filter_map(rejected), "and");
-        notes.extend((!rejected.is_empty()).then(|| format!("The latencies leave out {rejected}.")));
+        let shows_latency = shown.iter().any(|metric| matches!(metric, Metric::Latency { .. }));
+        notes.extend((shows_latency && !rejected.is_empty()).then(|| format!("The latencies leave out {rejected}.")));
         let caveats = all_runs(self.variants).filter_map(|row| row.stall_caveat.as_deref());
         notes.extend(caveats.unique().map(|caveat| format!("{}.", capitalized(caveat))));
         notes
@@ -161,10 +168,10 @@ impl<'a> Choice<'a> {
 }
 
 impl Column {
-    fn heading(self) -> String {
+    fn heading(self, sample: &Variant) -> String {
         match self {
             Self::Verdict => "!verdict".to_owned(),
-            Self::Median(metric) => format!("#{}", title(metric)),
+            Self::Median(metric) => format!("#{}", sample.title(metric)),
             Self::Range(_) => "#lowest – highest".to_owned(),
             Self::Bottleneck => "bottleneck".to_owned(),
         }

@@ -1,10 +1,12 @@
 //! The metrics that matter for a choice between variants, and what people call them.
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::fate::{Demand, Fate, FateColumn, FateMetric};
 use ticketcd_base::settings::metric::{Access, Clock, DiskWrite, Metric, Resource, Statistic, Timed, Unit};
 
-use crate::deciding::matrix::criteria::{MEMORY, WRITE_OUTAGE, operations, response, speed};
+use crate::deciding::matrix::criteria::{FANS_OVER_BOUND, MEMORY, WRITE_OUTAGE, has_crowd, of_fans, operations, response, speed};
 use crate::deciding::matrix::variants::{Variant, all_runs};
+use crate::rendering::fate_table::bound;
 use crate::rendering::operation_table::operation_title;
 
 /// The most kinds of operation whose latency is shown. `matrix.json` has all of them.
@@ -12,12 +14,48 @@ const OPERATIONS_MAX: usize = 4;
 
 pub(super) const FSYNC: Metric = Metric::Members(Resource::Disk(DiskWrite::Fsync, Statistic::P99));
 
+impl Variant<'_> {
+    /// What the matrix of this variant calls a metric. That includes the bound on waits, unless the variants differ in it.
+    pub(crate) fn title(&self, metric: Metric) -> String {
+        let is_varied = self.settings.iter().any(|setting| setting.key == "load.wait_bound");
+        match (metric, self.runs.iter().find_map(|row| row.wait_bound_ms)) {
+            (Metric::Fates(metric), Some(milliseconds)) if !is_varied => fate_title(metric, &bound(milliseconds)),
+            _ => title(metric),
+        }
+    }
+}
+
+/// The title of a count can follow a number: `fans waiting over 2 s`.
+fn fate_title(metric: FateMetric, bound: &str) -> String {
+    let who = metric.demand().plural();
+    let group = |fate: Fate| match fate {
+        Fate::GotTickets => format!("{who} with tickets"),
+        Fate::SoldOut => format!("{who} told \"sold out\""),
+        Fate::GaveUp => format!("{who} giving up"),
+        fate => format!("{} {who}", fate.in_words()),
+    };
+    match metric {
+        FateMetric::Cell(_, fate, FateColumn::Count) => group(fate),
+        FateMetric::Cell(_, fate, FateColumn::WaitedOverBound) => format!("{} after over {bound}", group(fate)),
+        FateMetric::Cell(_, fate, percentile) => format!("{} wait of {}", percentile.name(), group(fate)),
+        FateMetric::WaitedOverBound(_) => format!("{who} waiting over {bound}"),
+        FateMetric::Overtaken => "overtaken fans".to_owned(),
+        FateMetric::ChargedAfterLeaving => "fans charged after leaving".to_owned(),
+    }
+}
+
+/// Whether a metric counts fans or orders, so that a sentence says "fewer" of it, and not "lower".
+pub(super) fn is_head_count(metric: Metric) -> bool {
+    matches!(metric, Metric::Fates(metric) if !metric.is_percentile())
+}
+
 pub(crate) fn title(metric: Metric) -> String {
     let name = metric.to_string();
     let statistic = name.rsplit('.').next().unwrap_or_default();
     let title = match metric {
         Metric::Latency { operation: Timed::SoldPurchase, .. } => &format!("{statistic} sale latency"),
         Metric::Latency { operation, .. } => &format!("{} {statistic}", operation_title(operation)),
+        Metric::Fates(metric) => &fate_title(metric, "the bound"),
         Metric::Capacity => "capacity",
         Metric::OperationsPerSecond => "throughput",
         Metric::PurchasesPerSecond => "orders sold",
@@ -52,8 +90,21 @@ pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
     let values = |metric: Metric| all_runs(variants).filter_map(move |row| row.figure(metric));
     let above = |metric: Metric, usual: f64| values(metric).any(|value| value > usual).then_some(metric);
     let (mut main, mut more) = (vec![speed(variants)], Vec::new());
-    // A search goes through one rate after the other, so the figures of its whole load say nothing.
-    if main != [Metric::Capacity] {
+    let has_faults = all_runs(variants).any(|row| !row.faults.is_empty());
+    if has_crowd(variants) {
+        main = vec![FANS_OVER_BOUND];
+        main.extend(has_faults.then_some(WRITE_OUTAGE));
+        let harms = [
+            Metric::Fates(FateMetric::Overtaken),
+            of_fans(Fate::GaveUp, FateColumn::Count),
+            Metric::Fates(FateMetric::ChargedAfterLeaving),
+        ];
+        main.extend(harms.into_iter().filter_map(|harm| above(harm, 0.0)));
+        main.push(of_fans(Fate::GotTickets, FateColumn::P99));
+        more.extend([of_fans(Fate::GotTickets, FateColumn::P50), of_fans(Fate::SoldOut, FateColumn::P99), Metric::PurchasesPerSecond]);
+        more.extend(above(Metric::AttemptsPerSuccess, 1.0));
+    } else if main != [Metric::Capacity] {
+        // A search goes through one rate after the other, so the figures of its whole load say nothing.
         let operations = operations(variants).into_iter().take(OPERATIONS_MAX).collect_vec();
         main.extend(operations.first().map(|operation| response(*operation, Statistic::P99)));
         main.extend([Metric::FailedShare, Metric::ShedShare, Metric::ConflictShare].into_iter().filter_map(|share| above(share, 0.0)));
@@ -66,8 +117,11 @@ pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
         more.extend(housekeeping.map(|operation| response(operation, Statistic::Max)));
         more.push(Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic: Statistic::P99 });
     }
-    if all_runs(variants).any(|row| !row.faults.is_empty()) {
-        main.push(WRITE_OUTAGE);
+    if has_faults {
+        if !main.contains(&WRITE_OUTAGE) {
+            main.push(WRITE_OUTAGE);
+        }
+        main.extend(above(Metric::Fates(FateMetric::WaitedOverBound(Demand::Orders)), 0.0));
         more.extend([Metric::LeaderOutage, Metric::LeaderChanges]);
     } else {
         main.extend(above(Metric::LeaderChanges, 0.0));

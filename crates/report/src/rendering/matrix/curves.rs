@@ -4,7 +4,7 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::units::Bound;
 
-use super::columns::{metrics, needs_steady_state, title};
+use super::columns::{metrics, needs_steady_state};
 use super::distance_text::round_trip_ms;
 use crate::deciding::matrix::effects::Factor;
 use crate::deciding::matrix::variants::{Variant, variants};
@@ -62,7 +62,7 @@ pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
             Line::through(name, class, &points.iter().map(|(_, text)| point(at(text)?)).collect_vec())
         };
         let lines = names.iter().zip(CLASSES).map(line).collect();
-        Chart::over_values(&format!("curve-{number}"), &capitalized(&title(metric)), unit, &points, lines)
+        Chart::over_values(&format!("curve-{number}"), &capitalized(&first.title(metric)), unit, &points, lines)
     };
     let mut notes = Vec::new();
     let words: Vec<&str> = values(axis).filter(|text| number(axis, text).is_none()).collect();

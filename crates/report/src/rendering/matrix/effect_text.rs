@@ -3,7 +3,6 @@
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
 
-use super::columns::title;
 use super::ranking_text::superlative;
 use crate::deciding::matrix::effects::{Effect, Factor};
 use crate::deciding::matrix::ranking::{Entry, Ranking, by_size};
@@ -31,8 +30,13 @@ impl<'a> Effect<'a> {
         let clause = |outcome: &Outcome| {
             let place = self.place(outcome, &outcomes, sample);
             match outcome.leaders.is_empty() {
-                true => format!("the runs cannot tell {} apart in {} {place}", self.tied(outcome, &key), title(metric)),
-                false => format!("{} {}{among} {place}{}", list(outcome.leaders.iter(), "and"), superlative(metric), self.margin(outcome)),
+                true => format!("the runs cannot tell {} apart in {} {place}", self.tied(outcome, &key), sample.title(metric)),
+                false => format!(
+                    "{} {}{among} {place}{}",
+                    list(outcome.leaders.iter(), "and"),
+                    superlative(metric, sample),
+                    self.margin(outcome)
+                ),
             }
         };
         let clauses = outcomes.iter().map(clause).join("; ");

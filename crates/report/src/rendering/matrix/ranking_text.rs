@@ -1,9 +1,9 @@
 //! What variants are called, and the sentence that says how they rank.
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::metric::Metric;
 
-use super::columns::title;
+use super::columns::is_head_count;
 use crate::deciding::matrix::VariedSetting;
 use crate::deciding::matrix::ranking::{Entry, Ranking, by_size};
 use crate::deciding::matrix::variants::Variant;
@@ -55,12 +55,15 @@ impl Variant<'_> {
 }
 
 /// What the best variant did: `sold the most`, `had the lowest put p99`.
-pub(super) fn superlative(metric: Metric) -> String {
-    match metric {
-        Metric::PurchasesPerSecond => "sold the most".to_owned(),
-        _ if metric.unit() == Unit::PerSecond => format!("had the highest {}", title(metric)),
-        _ => format!("had the lowest {}", title(metric)),
-    }
+pub(super) fn superlative(metric: Metric, sample: &Variant) -> String {
+    let extreme = match (is_head_count(metric), metric.is_more_better()) {
+        _ if metric == Metric::PurchasesPerSecond => return "sold the most".to_owned(),
+        (true, true) => "most",
+        (true, false) => "fewest",
+        (false, true) => "highest",
+        (false, false) => "lowest",
+    };
+    format!("had the {extreme} {}", sample.title(metric))
 }
 
 /// A finding that rests on too few runs, as a sentence.
@@ -71,17 +74,22 @@ pub(super) fn qualified(finding: &str, runs: usize) -> String {
 impl Ranking<'_> {
     /// `among` limits a superlative if other variants were left out.
     pub(super) fn sentence(&self, among: &str) -> String {
-        let title = title(self.metric);
+        let sample = self.leaders[0].variant;
+        let title = sample.title(self.metric);
         let names = list(self.leaders.iter().map(|entry| entry.variant.name()), "and");
         let figures = list(self.leaders.iter().map(|entry| self.amount(entry)).dedup(), "and");
         let is_sale = self.metric == Metric::PurchasesPerSecond;
-        let did = if is_sale { "sold".to_owned() } else { format!("had a {title} of") };
-        let did_best = superlative(self.metric) + among;
+        let did = match self.metric {
+            Metric::PurchasesPerSecond => format!("sold {figures}"),
+            metric if is_head_count(metric) => format!("had {figures} {title}"),
+            _ => format!("had a {title} of {figures}"),
+        };
+        let did_best = superlative(self.metric, sample) + among;
         let finding = match (&self.leaders[..], &self.beaten[..]) {
             ([only], []) if only.variant.settings.is_empty() && self.runs > 1 => {
-                return format!("The median run of {names} {did} {figures}.");
+                return format!("The median run of {names} {did}.");
             }
-            ([_], []) => return format!("{names} {did} {figures}."),
+            ([_], []) => return format!("{names} {did}."),
             ([_, _] | [_, _, _], []) => return format!("The runs cannot tell {names} apart in {title}: {figures}."),
             (all, []) => return format!("The runs cannot tell {} variants apart in {title}.", all.len()),
             ([best], [other]) => {
@@ -111,10 +119,11 @@ impl Ranking<'_> {
 
     /// `53% less than`, `12% higher put p99 than`, `37 times the throughput of`.
     fn relation(&self, one: &Entry, other: &Entry) -> String {
-        let (ratio, title) = (one.figure.value / other.figure.value, title(self.metric));
+        let (ratio, title) = (one.figure.value / other.figure.value, one.variant.title(self.metric));
         let at_least = if one.figure.is_lower_bound() || other.figure.is_lower_bound() { "at least " } else { "" };
         let [times, more, less] = match self.metric {
             Metric::PurchasesPerSecond => ["as much as", "more than", "less than"].map(str::to_owned),
+            metric if is_head_count(metric) => [format!("as many {title} as"), format!("more {title} than"), format!("fewer {title} than")],
             _ => [format!("the {title} of"), format!("higher {title} than"), format!("lower {title} than")],
         };
         match ratio {

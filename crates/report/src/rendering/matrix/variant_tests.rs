@@ -235,7 +235,7 @@ fn the_flaws_of_a_winner_are_part_of_the_answer() {
     matrix.variants[1].is_unsafe = true;
     matrix.variants[1].strategy_settings = vec!["attempts=3".to_owned()];
     matrix.add(MatrixRow { strategy: "batched".into(), ..matrix.rows[4].clone() });
-    assert!(Choice::new(&variants(&matrix), &[]).tone == crate::table::DOUBTFUL);
+    assert!(Choice::new(&variants(&matrix), &[], None).tone == crate::table::DOUBTFUL);
     matrix.rows.iter_mut().for_each(|row| row.figures.extend([("failed_share".to_owned(), 0.3)]));
     assert_says(
         &matrix,
@@ -382,4 +382,48 @@ fn at_a_fixed_rate_a_distance_costs_latency() {
     matrix.rows.iter_mut().for_each(|row| (row.load_model, row.limited_by) = (Some(LoadModel::OpenLoop), Some(LimitKind::Nothing)));
     let first = "Judging by a single run, the purchase p99 was 10 ms with no delay between members. It was 10 ms higher at 10 ms (20 ms).";
     assert_says(&matrix, first, &[]);
+}
+
+/// Five members are no better than three, and a shorter election timeout halves the cost of a killed leader.
+fn crowds() -> MatrixResult {
+    let variants: [&[&str]; 4] = [&["3", "1s"], &["3", "500ms"], &["5", "1s"], &["5", "500ms"]];
+    let mut matrix = planned(&["cluster.members", "cluster.election_timeout"], &variants, 1);
+    for (variant, waited, outage, p99) in
+        [("3-1s", 590.0, 1_400.0, 9.0), ("3-500ms", 320.0, 600.0, 9.0), ("5-1s", 610.0, 1_300.0, 3.0), ("5-500ms", 310.0, 650.0, 3.0)]
+    {
+        let figures = [("fans.waited_over_bound", waited), ("outage.write.max", outage), ("fans.got_tickets.p99", p99)];
+        matrix.add(MatrixRow { faults: ["kill".into()].into(), fans: Some(5_000), wait_bound_ms: Some(2_000.0), ..run(variant, &figures) });
+    }
+    matrix
+}
+
+#[test]
+fn a_matrix_of_crowds_leads_with_what_the_faults_cost() {
+    let text = words(&render(&crowds(), Screen::none())).join(" ");
+    assert!(text.starts_with("310 to 610 of 5,000 fans waited over 2 s, and the write outage lasted 600 ms to 1.4 s."), "{text}");
+    for finding in [
+        "`election_timeout=500ms` had the fewest fans waiting over 2 s with every value of `members`",
+        "cannot tell 3 members and 5 members apart in fans waiting over 2 s",
+        "`election_timeout=500ms` had the lowest write outage",
+    ] {
+        assert!(text.contains(finding), "{finding:?} is not in: {text}");
+    }
+}
+
+#[test]
+fn a_named_metric_ranks_the_variants() {
+    let matrix = MatrixResult { metric: Some("fans.got_tickets.p99".to_owned()), ..crowds() };
+    let text = render(&matrix, Screen::none());
+    assert!(text.starts_with("5 members had the lowest p99 wait of fans with tickets"), "{text}");
+}
+
+#[test]
+fn staged_sales_are_not_ranked_by_speed() {
+    let mut matrix = planned(&["cluster.members"], &[&["3"], &["5"]], 1);
+    for (variant, outage) in [("3", 1_000.0), ("5", 2_000.0)] {
+        let row = run(variant, &[("outage.write.max", outage)]);
+        matrix.add(MatrixRow { faults: ["kill".into()].into(), is_staged: true, sold_out_share: 0.9, ..row });
+    }
+    let text = words(&render(&matrix, Screen::none())).join(" ");
+    assert!(text.contains("the write outage of 3 members") && text.contains("use --fans") && !text.contains("add tickets"), "{text}");
 }

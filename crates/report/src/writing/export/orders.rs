@@ -14,11 +14,12 @@ use ticketcd_model::Total;
 use crate::deciding::build::Report;
 use crate::measuring::order_book::{Order, OrderBook, Orders};
 use crate::measuring::orders::OrderResult;
+use crate::measuring::statistics::Statistics;
 
 /// Makes a cell from an order, and from the name, type, location and date of its event.
 type Cell = fn(&Order, &[String; 4]) -> String;
 
-const COLUMNS: [(&str, Cell); 21] = [
+const COLUMNS: [(&str, Cell); 27] = [
     ("order", |order, _| text(&order.request.id)),
     ("buyer", |order, _| optional(order.placement.map(|placement| placement.buyer))),
     ("user", |order, _| text(&order.request.user)),
@@ -42,6 +43,12 @@ const COLUMNS: [(&str, Cell); 21] = [
     ("prices", |order, _| json(&order.prices)),
     ("seats", |order, _| optional((!order.seats.is_empty()).then(|| json(&order.seats)))),
     ("key", |order, _| optional(order.key.as_deref().map(text))),
+    ("arrived_seconds", |order, _| optional(order.placement.map(|placement| format!("{:.9}", seconds(placement.due))))),
+    ("fate", |order, _| optional(order.wait.map(|wait| wait.fate.name()))),
+    ("wait_ms", |order, _| optional(order.wait.map(|wait| format!("{:.3}", wait.microseconds as f64 / 1e3)))),
+    ("wait_is_lower_bound", |order, _| optional(order.wait.map(|wait| wait.is_lower_bound))),
+    ("overtaken", |order, _| optional(order.harms.map(|harms| harm(harms.is_overtaken)))),
+    ("charged_after_leaving", |order, _| optional(order.harms.map(|harms| harm(harms.is_charged_after_leaving)))),
 ];
 
 /// Writes a line for each order and cancellation of the whole run. The amounts add up to the revenue by the purchase records.
@@ -50,17 +57,19 @@ pub fn write_orders(report: &Report, output: &mut dyn Write) -> io::Result<()> {
     let restores = report.losses.iter().map(|loss| loss.restore).collect_vec();
     let mut book = OrderBook::new(&info, &restores);
     read_again(&report.directory, &mut |events| book.observe(events)).map_err(io::Error::other)?;
-    write(book.finish(), output)
+    write(book.finish(), &report.statistics, output)
 }
 
-fn write(mut orders: Orders, output: &mut dyn Write) -> io::Result<()> {
+fn write(mut orders: Orders, statistics: &Statistics, output: &mut dyn Write) -> io::Result<()> {
     // Some spreadsheets also split a line at semicolons, unless they are in quotes.
     let mut table = WriterBuilder::new().quote_style(QuoteStyle::NonNumeric).from_writer(output);
     table.write_record(COLUMNS.map(|(name, _)| name))?;
     let unnamed = Default::default();
-    for (_, mut order) in orders.by_time.sorted() {
-        let event = orders.events.get(&order.request.event).unwrap_or(&unnamed);
-        order.request.event = orders.sent_events.get(&order.request.event).cloned().unwrap_or(order.request.event);
+    let events = std::mem::take(&mut orders.events);
+    let sent_events = std::mem::take(&mut orders.sent_events);
+    for mut order in orders.by_time(statistics) {
+        let event = events.get(&order.request.event).unwrap_or(&unnamed);
+        order.request.event = sent_events.get(&order.request.event).cloned().unwrap_or(order.request.event);
         table.write_record(COLUMNS.map(|(_, cell)| cell(&order, event)))?;
     }
     table.flush()
@@ -74,6 +83,10 @@ fn outcome(order: &Order) -> &'static str {
         None if order.placement.is_some() => "unfinished",
         None => "external",
     }
+}
+
+fn harm(is_harmed: Option<bool>) -> String {
+    is_harmed.map_or_else(|| "unknown".to_owned(), |is_harmed| is_harmed.to_string())
 }
 
 fn optional(value: Option<impl ToString>) -> String {
@@ -136,7 +149,7 @@ mod tests {
             let record = shop.finish();
             let (mut book, mut file) = (OrderBook::new(&record.info, &[]), Vec::new());
             book.observe(&record.events);
-            write(book.finish(), &mut file).unwrap();
+            write(book.finish(), &Statistics::default(), &mut file).unwrap();
             let row = csv::Reader::from_reader(file.as_slice()).into_records().exactly_one().ok().unwrap().unwrap();
             let cell = |wanted| &row[COLUMNS.iter().position(|(name, _)| *name == wanted).unwrap()];
             assert_eq!(["tickets", "amount", "outcome", "records", "receipt"].map(cell), expected);

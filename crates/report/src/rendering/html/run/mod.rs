@@ -27,7 +27,7 @@ use crate::facts::verdict::Judgement;
 use crate::numbers::{count, counted};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::operation_table;
-use crate::rendering::summary::capacity_and_upgrade_as_html;
+use crate::rendering::summary::{capacity_and_upgrade_as_html, sale_as_html};
 use crate::rendering::surroundings::Surroundings;
 use crate::rendering::{document, fault_table, incidents, load_lines, program, sequence, tickets};
 use crate::table::{Table, capitalized};
@@ -101,6 +101,10 @@ impl<'run> Page<'run> {
         trends::stock_charts(self.facts, self.time)
     }
 
+    fn tables_of_sale(&self) -> Vec<String> {
+        sale_as_html(self.facts).into_iter().filter(|table| !table.is_empty()).collect()
+    }
+
     fn capacity_and_upgrade(&self) -> String {
         capacity_and_upgrade_as_html(self.facts, self.facts.capacity().map(|found| latency::capacity_curve(found).to_string()))
     }
@@ -109,6 +113,9 @@ impl<'run> Page<'run> {
     fn warnings(&self) -> Vec<(&'static str, String)> {
         let as_sentence = |text: &str| format!("{}.", capitalized(text));
         let mut warnings = Vec::from_iter(self.facts.unchecked_behind_api().map(|sentence| ("Untested", sentence)));
+        if self.facts.is_staged() {
+            warnings.push(("Staged", format!("{}.", load_lines::STAGED)));
+        }
         let disturbed = self.diagnosis.disturbance.map(load_lines::disturbed);
         warnings.extend(disturbed.map(|text| (load_lines::DISTURBED, as_sentence(&text))));
         warnings.extend(self.diagnosis.stall_caveat.map(|caveat| ("Caveat", as_sentence(caveat))));
