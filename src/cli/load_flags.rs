@@ -14,14 +14,14 @@ use crate::scenario::{FaultFlags, Override, Scenario, ScenarioError};
 
 #[derive(Default, clap::Args)]
 pub(super) struct LoadFlags {
-    /// Sell to this many fans, who arrive on schedule and order once each [default in `sale`: enough to buy every ticket]
+    /// Sell to this many fans, who arrive on schedule and order once each. By default, `sale` has enough to buy every ticket
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     fans: Option<String>,
-    /// The time within which the fans arrive, such as 10s. With 0s, they all come at once [default: up to 500 fans per second, and slowly
-    /// enough to leave room for each fault]
+    /// The time within which the fans arrive, such as 10s. With 0s, they all come at once. By default, up to 500 come per second, and
+    /// fewer if the faults need more time
     #[arg(long, value_name = "TIME")]
     over: Option<String>,
-    /// Number of concurrent clients, which send one operation after another. They replace a scenario's fans. Short for --set load.buyers=N [alias: --buyers]
+    /// Number of concurrent clients. They replace a scenario's fans. Short for --set load.buyers=N [alias: --buyers]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     clients: Option<String>,
     // A flag of its own instead of an alias, so that errors can quote the name that was typed.

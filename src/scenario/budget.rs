@@ -96,10 +96,10 @@ impl Scenario {
 
     /// The shortest load in which everything that the scenario asks for can happen.
     fn least_load(&self) -> Duration {
-        if !self.load.is_open_ended() {
+        if !self.load.is_open_ended() || self.load.fans.is_some() {
             return self.load.duration.0;
         }
-        let for_total = self.fixed_rate().filter(|_| self.load.operations().is_some()).map(|rate| self.load.duration_at(rate));
+        let for_total = self.fixed_rate().filter(|_| self.load.total.is_some()).map(|rate| self.load.duration_at(rate));
         self.faults_end().max(for_total.unwrap_or_default()).max(LOAD_MIN).min(self.load.duration.0)
     }
 
@@ -168,7 +168,10 @@ mod tests {
 
     #[test]
     fn a_time_limit_is_lowered_only_as_far_as_the_faults_allow() {
-        let sale = || scenario::load("sale", &["fault=[{ at = '30s', inject.kill.target = 'leader' }]".to_owned()]).unwrap();
+        let sale = || {
+            scenario::load("sale", &["load.buyers=100".to_owned(), "fault=[{ at = '30s', inject.kill.target = 'leader' }]".to_owned()])
+                .unwrap()
+        };
         let Err(BudgetError::TooShort { needed, .. }) = sale().fit(Span::seconds(45)) else { panic!() };
         let mut fitted = sale();
         let limit = fitted.fit(needed).unwrap().unwrap();

@@ -11,13 +11,14 @@ use ticketcd_shop::web::USERS_BEFORE_FANS;
 
 use super::implied::is_chosen_by_user;
 use super::types::{Load, Workload};
-use super::{Override, Scenario, Source, time};
+use super::{Override, Scenario, ScenarioError, Source, time};
 
 /// The keys that only make sense for buyers. A flag for one of them replaces a scenario's fans with buyers.
-pub(super) const KEYS_OF_BUYERS: [&str; 12] = [
+pub(super) const KEYS_OF_BUYERS: [&str; 13] = [
     "load.buyers",
     "load.clients",
     "load.arrivals",
+    "load.duration",
     "load.total",
     "load.warm_up",
     "load.mix",
@@ -58,6 +59,18 @@ pub(super) fn unless_buyers_are_wanted(source: &Source, overrides: &[Override], 
         Override::new("load.duration", BUYERS_DURATION).unless_chosen(),
     ];
     [&implied, overrides].concat()
+}
+
+/// Refuses a flag for fewer users than the fans need. A number in a file is raised instead, because it may be for another crowd.
+pub(super) fn refuse_shared_users(scenario: &Scenario, source: &Source, overrides: &[Override]) -> Result<(), ScenarioError> {
+    let Some(flag) = overrides.iter().rfind(|flag| flag.is_typed_for("dataset.users")) else { return Ok(()) };
+    let needed = scenario.users_needed();
+    if scenario.load.fans.is_none() || super::overrides::unchecked(source, overrides)?.dataset.users >= needed {
+        return Ok(());
+    }
+    let error =
+        ScenarioError::new(format!("{flag}: each fan is a user of their own, so the sale needs {}", counted(needed.into(), "user")));
+    Err(error.help(Some("remove this setting, or use --buyers, who can share users".to_owned())))
 }
 
 impl Scenario {
@@ -102,23 +115,15 @@ impl Scenario {
         };
         self.dataset.scarce_events = None;
 
-        // A flag for the crowd overrules the duration in a file, which an earlier run may have saved for another crowd.
-        let has_crowd_flag = overrides.iter().any(|flag| flag.states("load.fans"));
-        let has_duration_flag = overrides.iter().any(|flag| flag.states("load.duration"));
-        let has_time_limit = has_duration_flag || (is_chosen("load.duration") && !has_crowd_flag);
         let count = fans.count.unwrap_or_else(|| self.fans_to_sell_out());
         // The variants of a matrix must all get the same crowd.
         let varies_strategy = overrides.iter().any(|flag| flag.is_varied() && flag.states("load.strategy"));
         let over = fans.over.unwrap_or_else(|| Span(self.time_for_fans(count, varies_strategy)));
-        if !has_time_limit {
-            self.load.duration = Span(over.0.saturating_add(fans.patience.0).min(SPAN_MAX));
-        }
         fans.count = Some(count);
         fans.over = Some(over);
+        self.load.duration = fans.duration().min(Span(SPAN_MAX));
         self.load.fans = Some(fans);
-        if !overrides.iter().any(|flag| flag.is_typed_for("dataset.users")) {
-            self.dataset.users = self.dataset.users.max(self.users_needed().min(USERS_MAX));
-        }
+        self.dataset.users = self.dataset.users.max(self.users_needed().min(USERS_MAX));
     }
 }
 
@@ -137,21 +142,13 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
     between("load.fans.retries", fans.retries.unwrap_or(0), 0, ATTEMPTS_MAX)?;
     between("load.fans.other_choices", fans.other_choices, 0, QUANTITY_MAX)?;
     // A scenario that is only read may have left the rest to the defaults.
-    let (Some(_), Some(over)) = (fans.count, fans.over) else { return Ok(()) };
+    if fans.count.is_none() || fans.over.is_none() {
+        return Ok(());
+    }
     if fans.arriving_within(Duration::from_secs(1)) > BUYERS_MAX {
         let seconds = fans.count().div_ceil(BUYERS_MAX);
         let problem = Problem::new("load.fans.over", format!("at most {} fans can arrive within a second", count(BUYERS_MAX.into())));
         return Err(problem.help(format!("use --over {seconds}s or longer, or fewer fans")));
-    }
-    let last_leaves = Span(over.0.saturating_add(fans.patience.0));
-    if load.duration < last_leaves {
-        let problem = Problem::new("load.duration", format!("the load could end before the last fan leaves, which can take {last_leaves}"));
-        return Err(problem.help("remove the duration, because a crowd ends by itself; or use --buyers for a load of a fixed length"));
-    }
-    if scenario.dataset.users < scenario.users_needed() {
-        let needed = count(scenario.users_needed().into());
-        let problem = Problem::new("dataset.users", format!("each fan is a user of their own, so the sale needs {needed} users"));
-        return Err(problem.help("remove this setting, or use --buyers, who can share users"));
     }
     Ok(())
 }

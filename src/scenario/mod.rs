@@ -146,6 +146,7 @@ fn load_for(
     };
     let mut scenario = overrides::load(&source, overrides, adjust)?.with_catalogue_read(name_or_path, overrides)?;
     sale::refuse_rival_flags(overrides)?;
+    fans::refuse_shared_users(&scenario, &source, overrides)?;
     if purpose != Use::Reading {
         validate::effect::check(&scenario, purpose == Use::Exec, &source, overrides)?;
     }
@@ -212,6 +213,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
     Ok(Terms {
         amounts: Amounts {
             total: load.operations(),
+            has_fans: load.fans.is_some(),
             duration: if load.is_open_ended() { None } else { Some(load.duration.0) },
             ends_sold_out: load.ends_sold_out,
             warm_up: load.warm_up.0,

@@ -160,15 +160,16 @@ mod tests {
 
     #[test]
     fn the_sales_keep_their_extras_only_on_a_cluster_that_can_take_them() {
-        for name in ["concert", "ci-gate"] {
+        // The gate also has background clients.
+        for (name, skipped) in [("concert", 4), ("ci-gate", 5)] {
             let extras = |settings: &[&str]| {
                 let scenario = with(name, settings).unwrap();
                 (scenario.cluster.record_protocol, !scenario.load.housekeeping.compact_every.0.is_zero(), scenario.skipped.0.len())
             };
             assert_eq!(extras(&[]), (true, true, 0));
             let existing = ["cluster.backend=external", "cluster.members=1", "cluster.external.endpoints=['127.0.0.1:1']"];
-            assert_eq!(extras(&existing), (false, false, 4));
-            assert_eq!(extras(&[&existing[..], &["load.housekeeping.compact_every=5s"]].concat()), (false, true, 3));
+            assert_eq!(extras(&existing), (false, false, skipped));
+            assert_eq!(extras(&[&existing[..], &["load.housekeeping.compact_every=5s"]].concat()), (false, true, skipped - 1));
             assert!(with(name, &["cluster.backend=docker"]).unwrap_err().contains("\"local\" only"));
         }
     }

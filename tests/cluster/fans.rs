@@ -13,7 +13,7 @@ use ticketcd_history::{Nanos, OrderKey};
 use ticketcd_shop::shop::purchase::Strategy;
 
 use crate::support::manual::words;
-use crate::support::{Output, ticketcd};
+use crate::support::{Output, Ticketcd, ticketcd};
 
 const MILLISECOND: Nanos = 1_000_000;
 /// One member that elects itself at once.
@@ -54,6 +54,11 @@ impl Sale {
     fn wishes(&self) -> Vec<String> {
         self.placed().iter().map(|order| format!("{} {:?}", order.event.to_text(), order.items)).sorted().collect()
     }
+}
+
+pub fn first_sale_of_the_readme() -> Ticketcd {
+    let line = include_str!("../../README.md").lines().find(|line| line.starts_with("ticketcd run sale")).unwrap();
+    ticketcd(&words(line).iter().skip(1).map(String::as_str).collect_vec())
 }
 
 #[test]
@@ -158,4 +163,31 @@ fn a_total_gives_every_buyer_one_order_before_any_gets_a_second() {
     let sale = Sale::run("--buyers 200 --tickets 100 --total 200 --set load.quantity_max=1 --fault 'kill follower at 50%'");
     let buyers = sale.placed().iter().map(|order| order.order.buyer).sorted().collect_vec();
     assert!(buyers.into_iter().eq(0..200), "{}", sale.output);
+}
+
+mod alone {
+    use super::*;
+    use crate::support::read_json;
+
+    #[test]
+    fn the_first_sale_of_the_readme_has_thousands_of_transactions_in_flight_without_staging() {
+        let out = tempfile::tempdir().unwrap();
+        let output = first_sale_of_the_readme().arg("--out").arg(out.path()).run();
+        output.expect_code(0).expect_unwrapped("10,000 of 10,000 sold");
+        let mut in_flight = BTreeSet::new();
+        let mut is_fault_active = false;
+        let mut peak = 0;
+        for event in HistoryReader::open(&RunDir::new(out.path()).history()).unwrap() {
+            match event.unwrap() {
+                Event::Invoke(invoke) if !invoke.orders.is_empty() => drop(in_flight.insert(invoke.id)),
+                Event::Return(returned) => drop(in_flight.remove(&returned.id)),
+                Event::Fault(FaultEvent { stage: FaultStage::Injected { .. }, .. }) => is_fault_active = true,
+                Event::Fault(FaultEvent { stage: FaultStage::Healed { .. }, .. }) => is_fault_active = false,
+                _ if is_fault_active => peak = peak.max(in_flight.len()),
+                _ => {}
+            }
+        }
+        assert!(peak >= 2_000, "{peak}\n{output}");
+        assert_eq!(read_json(&out.path().join("result.json"))["is_staged"], false);
+    }
 }

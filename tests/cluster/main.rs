@@ -31,6 +31,7 @@ mod external;
 mod failover;
 mod fair_comparisons;
 mod fans;
+mod fans_recounted;
 mod fault;
 mod fault_disks;
 mod fault_members;

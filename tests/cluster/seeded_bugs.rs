@@ -7,6 +7,7 @@ use std::sync::{Mutex, OnceLock};
 use serde_json::Value;
 
 use crate::crash_points::LIGHT_LOAD;
+use crate::fans::first_sale_of_the_readme;
 use crate::retries::with_retries;
 use crate::sale::assert_oversold_with_ten_seeds;
 use crate::support::{Prerequisite, Until, find_check, go_build, require, ticketcd, ticketcd_binary};
@@ -144,6 +145,15 @@ fn an_etcd_whose_compares_are_not_atomic_oversells_the_concert_and_is_blamed() {
         |concert| concert.arg("--etcd").arg(seeded_etcd()).env("SEEDED_BUG", "txn-compare-not-atomic"),
         &["etcd is at fault: it applied transactions whose compare was false.", "if it is free", "should have been refused"],
     );
+}
+
+#[test]
+fn an_etcd_whose_compares_are_not_atomic_oversells_the_first_sale_of_the_readme() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = first_sale_of_the_readme().arg("--etcd").arg(seeded_etcd()).env("SEEDED_BUG", "txn-compare-not-atomic");
+    let output = run.current_dir(&directory).run();
+    output.expect_code(1).expect_unwrapped("tickets were sold, but only 10,000 exist.");
+    output.expect_unwrapped("etcd is at fault: it applied transactions whose compare was false.");
 }
 
 #[test]

@@ -13,7 +13,7 @@ fn crowd(line: &str) -> (Value, Value) {
 fn the_default_crowd_follows_the_stock_the_strategy_and_the_faults() {
     for (flags, count, over) in [
         ("", 1_000, "2s"),
-        ("--tickets 30000", 30_000, "1m"),
+        ("--tickets 30000", 30_000, "60s"),
         ("--set load.quantity_max=1", 1_500, "3s"),
         ("--strategy optimistic", 1_000, "20s"),
         // Half of the sale must last 3 s, and a third of the fans come after it.
@@ -31,7 +31,7 @@ fn the_default_crowd_follows_the_stock_the_strategy_and_the_faults() {
 
 #[test]
 fn flags_choose_between_fans_and_buyers() {
-    for flags in ["--buyers 7", "--rate 50", "--total 90", "--set load.mix.cancel=10"] {
+    for flags in ["--buyers 7", "--rate 50", "--total 90", "--duration 5s", "--set load.mix.cancel=10"] {
         let load = &scenario(&format!("run sale {flags}"))["load"];
         assert!(load["fans"].is_null() && load["ends_sold_out"] == true, "{flags}: {load}");
     }
@@ -56,7 +56,7 @@ fn a_crowd_that_cannot_work_is_refused_with_the_reason() {
         ("run sale --fans 100 --buyers 7", "--buyers 7: `load.buyers`: this setting would have no effect"),
         ("run sale --over 5s --rate 7", "it is for buyers"),
         ("run sale --fans 200000 --over 0s", "use --over 2s or longer"),
-        ("run sale --over 10s --duration 15s", "could end before the last fan leaves"),
+        ("run sale --over 10s --duration 15s", "it is for buyers"),
         ("run sale --fans 100 --set dataset.users=10", "needs 100 users"),
         ("run sale --set load.fans.other_choices=1", "only one ticket type is on sale"),
         ("run sale --set load.quantity_min=3", "raise load.quantity_max too"),

@@ -105,7 +105,7 @@ fn a_mistake_in_a_fault_gets_its_position_and_an_example_that_works() {
         ("kill leader at 1h", 16, "load.duration"),
         ("pause leader for 0s", 18, "0s"),
     ] {
-        let output = dry_run(&format!("run sale --fault 'pause any at 1%' --fault '{fault}'"));
+        let output = dry_run(&format!("run sale --buyers 100 --fault 'pause any at 1%' --fault '{fault}'"));
         output
             .expect_code(64)
             .expect_text(&format!("--fault:1:{column}\n"))
@@ -208,14 +208,15 @@ fn the_variants_of_a_comparison_must_get_the_same_faults() {
 
 #[test]
 fn only_a_fault_that_takes_the_quorum_stops_the_sale_for_its_whole_length() {
-    let after = |target: &str| dry_run(&format!("run sale --fault 'kill {target} at 0s for 20s' --fault 'pause leader at 15s'"));
+    let after =
+        |target: &str| dry_run(&format!("run sale --buyers 100 --fault 'kill {target} at 0s for 20s' --fault 'pause leader at 15s'"));
     after("follower").expect_code(0).expect_unwrapped("before fault 2 at 15 s");
     assert!(!after("majority").expect_code(0).text().contains("probably be over"));
 }
 
 #[test]
 fn the_dry_run_warns_of_a_fault_that_waits_for_its_target_longer_than_the_sale_does() {
-    let before_kill = |earlier: &str| dry_run(&format!("run sale --fault '{earlier}' --fault 'kill m1 at 50%'"));
+    let before_kill = |earlier: &str| dry_run(&format!("run sale --buyers 100 --fault '{earlier}' --fault 'kill m1 at 50%'"));
     before_kill("kill m1 at 25% for 30s").expect_code(0).expect_unwrapped("Fault 2 will probably miss the sale");
     for earlier in ["kill m1 at 25% for 3s", "kill m2 at 25% for 30s"] {
         assert!(!before_kill(earlier).expect_code(0).text().contains("It has to wait"), "{earlier}");

@@ -1,5 +1,6 @@
 //! A crowd of fans: its settings, and when each fan arrives.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rand::RngExt as _;
@@ -9,8 +10,6 @@ use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::Span;
 use ticketcd_history::run_info::CrowdInfo;
 use ticketcd_history::{Nanos, nanos};
-
-use super::share::Share;
 
 /// A crowd of fans, in the place of buyers who order again and again. Each fan is a user of their own, arrives on schedule whatever
 /// happens to the others, and places one order. The load ends when the last fan has left.
@@ -81,6 +80,11 @@ impl Fans {
         self.over.unwrap_or_default().0
     }
 
+    /// How long it can take until the last fan has left.
+    pub fn duration(&self) -> Span {
+        Span(self.over().saturating_add(self.patience.0))
+    }
+
     /// The mean number of arrivals per second. Fans who come at once count as coming within a millisecond.
     pub fn rate(&self) -> f64 {
         f64::from(self.count()) / self.over().max(Duration::from_millis(1)).as_secs_f64()
@@ -117,16 +121,21 @@ impl Fans {
         })
     }
 
-    /// The fans of one process, each with its arrival time. The processes take the fans in turn.
-    pub(crate) fn arrivals(&self, seed: u64, share: &Share) -> impl Iterator<Item = (Fan, Nanos)> + use<> {
-        let processes = share.processes as u32;
-        let position = share.position as u32;
+    /// The fans of the process at `position` among `processes`, each with its arrival time. The processes take the fans in turn, and this
+    /// one records its fans under `numbers`.
+    pub(crate) fn arrivals(
+        &self,
+        seed: u64,
+        numbers: Range<u32>,
+        position: u32,
+        processes: u32,
+    ) -> impl Iterator<Item = (Fan, Nanos)> + use<> {
         let rounds = self.count() / processes;
         // The fans after the last full round go to the processes that have a number to spare, in the order of those processes.
-        let spare_place = rounds * processes + (share.workers.start - position * rounds);
+        let spare_place = rounds * processes + (numbers.start - position * rounds);
         let is_own = move |place: u32| if place < rounds * processes { place % processes == position } else { place == spare_place };
         let own = (0..).zip(self.arrival_times(seed)).filter(move |(place, _)| is_own(*place));
-        share.workers.clone().zip(own).map(|(number, (place, at))| (Fan { place, number }, at))
+        numbers.zip(own).map(|(number, (place, at))| (Fan { place, number }, at))
     }
 }
 
@@ -158,8 +167,8 @@ mod tests {
         for (count, drivers) in [(10, 4), (7, 7), (100, 3), (64, 1), (1_003, 64)] {
             let fans = crowd(count, Shape::Random);
             let mut arrivals = Vec::new();
-            for (position, driver) in DriverInfo::sharing(count, drivers).into_iter().enumerate() {
-                arrivals.extend(fans.arrivals(1, &Share { workers: driver.buyers, processes: drivers.into(), position }));
+            for (position, driver) in (0..).zip(DriverInfo::sharing(count, drivers)) {
+                arrivals.extend(fans.arrivals(1, driver.buyers, position, drivers.into()));
             }
             assert!(arrivals.iter().map(|(fan, _)| fan.number).eq(0..count));
             arrivals.sort_by_key(|(fan, _)| fan.place);

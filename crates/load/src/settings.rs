@@ -48,7 +48,7 @@ pub struct Load {
     /// Settings for other strategies, used when you select one with `--strategy NAME` or in a matrix.
     #[serde(skip_serializing_if = "Alternatives::is_empty")]
     pub alternatives: Alternatives,
-    /// How long the load runs, excluding the warm-up.
+    /// How long the load runs, excluding the warm-up. A crowd of fans sets this itself.
     pub duration: Span,
     /// End the load after this many operations, excluding the warm-up. `duration` then becomes an upper limit. Each fault must wait for a
     /// share of the sale, or be due before a fixed rate reaches the total.

@@ -302,7 +302,8 @@ impl Workers {
         let began = clock.now();
         let mut idle: Vec<CountedWorker> = Vec::new();
         let mut busy: JoinSet<CountedWorker> = JoinSet::new();
-        for (fan, offset) in fans.arrivals(self.seed, &self.share) {
+        let Share { workers, position, processes } = self.share.clone();
+        for (fan, offset) in fans.arrivals(self.seed, workers, position as u32, processes as u32) {
             let arrival = began.saturating_add(offset);
             if arrival > clock.now() {
                 stop.run_until_cancelled(sleep_until(clock.instant(arrival).into())).await;

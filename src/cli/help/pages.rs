@@ -8,6 +8,7 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
     (
         "ticketcd run",
         &[
+            "fans",
             "clients",
             "rate",
             "duration",
@@ -43,7 +44,7 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
 /// The headings of `--help` and the flags below them, in order, for the commands that run a scenario.
 pub(super) const FLAG_GROUPS: &[(&str, &[&str])] = &[
     ("Shop", &["strategy", "events", "tickets", "catalogue", "stock", "price"]),
-    ("Load", &["clients", "rate", "duration", "total", "target-leader", "drivers"]),
+    ("Load", &["fans", "over", "clients", "rate", "duration", "total", "target-leader", "drivers"]),
     ("Faults", &["fault", "faults", "no-faults", "skip-unavailable-faults"]),
     ("Verdict", &["objective", "waive", "fail-on-warnings", "expect"]),
     ("Stopping early", &["budget", "abort-if", "fail-fast"]),

@@ -44,7 +44,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 38] = [
+const KINDS: [&str; 39] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -73,6 +73,7 @@ const KINDS: [&str; 38] = [
     "snapshot_page",
     "rate_step",
     "probe",
+    "outage_probe",
     "impact",
     "admissions",
     "program",

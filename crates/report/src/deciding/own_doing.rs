@@ -18,7 +18,7 @@ const TAIL_SHARE_MAX: f64 = 0.1;
 /// Makes an objective unknown if the drivers' clocks, or requests that ticketcd held back, can explain its outcome.
 pub(super) fn unless_distorted(result: ObjectiveResult, objective: &Objective, reading: &Reading) -> ObjectiveResult {
     let decided = Decided::new(&result, objective, reading);
-    let doubt = decided.and_then(|decided| decided.clock_error().or_else(|| decided.delayed_writes()).or_else(|| decided.held_purchases()));
+    let doubt = decided.and_then(|decided| decided.clock_error().or_else(|| decided.delayed_writes()));
     with_doubt(result, doubt)
 }
 
@@ -97,30 +97,6 @@ impl<'run> Decided<'run> {
     fn delayed_writes(&self) -> Option<String> {
         let writes = self.doubts.iter().find_map(|doubt| if let Doubt::DelayedWrites { writes } = doubt { Some(*writes) } else { None })?;
         (self.result.outcome == Missed).then(|| format!("ticketcd delayed {} to protect the quota", counted(writes, "write")))
-    }
-
-    /// The time for which ticketcd holds purchases for a fault adds to their latency and lowers their rate.
-    fn held_purchases(&self) -> Option<String> {
-        let value = self.result.measured.filter(|_| self.result.outcome == Missed)?;
-        let (held_seconds, without_holds) = if timed(self.metric).is_some() {
-            // An order that is still waiting after that has missed the bound by itself.
-            let held = self.seconds_held_until(self.seconds + self.bound / 1_000.0);
-            (held, (value - held * 1_000.0).max(0.0))
-        } else {
-            let held = self.seconds_held_until(self.seconds);
-            (held, value * self.seconds / (self.seconds - held).max(f64::EPSILON))
-        };
-        (held_seconds > 0.0 && self.is_overturned_by(without_holds))
-            .then(|| format!("ticketcd held purchases for up to {} to place its faults", milliseconds(held_seconds * 1_000.0)))
-    }
-
-    /// The length of all holds that had begun by then.
-    fn seconds_held_until(&self, until_seconds: f64) -> f64 {
-        let length = |doubt: &Doubt| match *doubt {
-            Doubt::Held { start_seconds, seconds } if start_seconds.is_none_or(|start| start <= until_seconds) => seconds,
-            _ => 0.0,
-        };
-        self.doubts.iter().map(length).sum()
     }
 
     fn short_pauses(&self, statistics: &Statistics, has_stopped_load: bool) -> Option<String> {

@@ -42,6 +42,8 @@ pub struct Terms {
 pub struct Amounts {
     /// The number of operations after which the load was to end.
     pub total: Option<u32>,
+    /// Whether that total is a number of fans.
+    pub has_fans: bool,
     /// How long the load was to last, unless something else was to end it.
     pub duration: Option<Duration>,
     /// Whether the load was to last until every ticket was sold.

@@ -3,8 +3,6 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Metric, Timed};
-use ticketcd_history::annotation::Purpose;
-use ticketcd_history::seconds;
 
 use crate::measuring::drivers::Interruption;
 use crate::measuring::statistics::Statistics;
@@ -20,13 +18,6 @@ pub enum Doubt {
     ClockError { ms: f64 },
     /// Writes waited for room in an existing cluster.
     DelayedWrites { writes: u64 },
-    /// ticketcd held purchases until a fault was in place.
-    Held {
-        /// When the hold began, in seconds since the figure's time began. None if the fault never came.
-        start_seconds: Option<f64>,
-        /// How long it lasted.
-        seconds: f64,
-    },
     /// Processes of ticketcd were frozen or lost.
     Paused {
         /// The process that was gone longest.
@@ -53,15 +44,6 @@ pub(crate) fn during(window: &Window, statistics: &Statistics) -> Vec<Doubt> {
     if writes > 0 {
         doubts.push(Doubt::DelayedWrites { writes });
     }
-    for fault in &statistics.timeline.faults {
-        // A hold ends when its fault is in place.
-        if let Some(length) = fault.described.held_seconds
-            && fault.from.is_none_or(|end| end >= window.from)
-        {
-            let start_seconds = fault.from.map(|end| seconds(end - window.from) - length);
-            doubts.push(Doubt::Held { start_seconds, seconds: length });
-        }
-    }
     let interruptions = drivers.interruptions(window);
     if let Some(longest) = interruptions.first() {
         doubts.push(Doubt::Paused {
@@ -74,20 +56,12 @@ pub(crate) fn during(window: &Window, statistics: &Statistics) -> Vec<Doubt> {
 }
 
 impl Doubt {
-    /// Whether it can have changed a metric that has this value, in a time of this length.
-    pub(crate) fn affects(&self, metric: Metric, value: f64, length_seconds: f64) -> bool {
+    /// Whether it can have changed this metric.
+    pub(crate) fn affects(&self, metric: Metric) -> bool {
         match *self {
             Self::Slowed | Self::Paused { .. } => true,
             Self::ClockError { .. } => matches!(metric, Metric::Outage(_)) || matches!(timed(metric), Some(Timed::Delivery(_))),
             Self::DelayedWrites { .. } => !matches!(metric, Metric::Members(_)),
-            Self::Held { start_seconds, .. } => match metric {
-                Metric::PurchasesPerSecond | Metric::OperationsPerSecond => start_seconds.is_none_or(|start| start <= length_seconds),
-                // An order may wait beyond the end of the time in which it was due.
-                _ => {
-                    matches!(timed(metric), Some(Timed::SoldPurchase | Timed::All(Purpose::Purchase)))
-                        && start_seconds.is_none_or(|start| start <= length_seconds + value / 1e3)
-                }
-            },
         }
     }
 }

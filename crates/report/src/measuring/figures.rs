@@ -77,8 +77,7 @@ pub(crate) fn read(wanted: &[(Metric, Period)], statistics: &Statistics, lines: 
             let describes_sale = timed(metric).is_some() || matches!(metric.unit(), Unit::PerSecond | Unit::Share);
             let (seconds, doubts) = if describes_sale { &of_sale } else { &of_window };
             let measured = part.measure(metric);
-            let value = measured.as_ref().map_or(0.0, |figure| figure.value);
-            let doubts = doubts.iter().filter(|doubt| doubt.affects(metric, value, *seconds)).cloned().collect();
+            let doubts = doubts.iter().filter(|doubt| doubt.affects(metric)).cloned().collect();
             readings.push(Reading { metric, scope: Scope { phase: phase.clone(), seconds: *seconds }, measured, doubts });
         }
     }

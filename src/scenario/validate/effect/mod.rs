@@ -117,9 +117,8 @@ impl<'a> Settings<'a> {
     }
 
     fn first_ignored(&self, scenario: &Scenario, sender: Sender) -> Option<Problem> {
-        if let Some(key) =
-            KEYS_OF_BUYERS.into_iter().find(|key| self.lacks(key, &BUYERS, |scenario| (BUYERS.holds)(scenario, sender), scenario))
-        {
+        let is_idle = |key: &&str| self.lacks(key, &BUYERS, |scenario| (BUYERS.holds)(scenario, sender), scenario);
+        if let Some(key) = KEYS_OF_BUYERS.into_iter().filter(|key| !self.is_duration_of_crowd(key)).find(is_idle) {
             return Some(no_effect(key, BUYERS.lack, BUYERS.remedy));
         }
         let background = with_background_load(scenario);
@@ -141,6 +140,12 @@ impl<'a> Settings<'a> {
             }
         }
         self.unselected_alternative(scenario).or_else(|| self.leases_of_buyers(scenario, sender))
+    }
+
+    /// Whether this is the duration that a run saves with its crowd, in a copy of that file.
+    fn is_duration_of_crowd(&self, key: &str) -> bool {
+        let fits_crowd = |Scenario { load, .. }: &Scenario| load.fans.as_ref().is_some_and(|fans| fans.duration() == load.duration);
+        key == "load.duration" && !self.is_typed(key) && self.own_file.as_ref().is_some_and(fits_crowd)
     }
 
     /// Whether the user has set a key whose need is not met.

@@ -176,7 +176,7 @@ fn load<'run>(facts: RunFacts<'_>, statistics: &'run Statistics, amounts: Amount
     let is_short = share.is_some_and(|share| share < 1.0 - tolerance);
     let short = Gap::Short { seconds: facts.load.seconds, operations: facts.load.offered };
     // A load with a total also ends when its time is up, and then nobody has asked for the stop.
-    let is_out_of_time = amounts.total.is_some();
+    let is_out_of_time = amounts.total.is_some() && !amounts.has_fans;
     let has_violation = facts.checks.iter().any(|finding| finding.verdict == Verdict::Violation);
     // A waived violation excuses a part of the load only if its bug crashed a member or made members differ.
     let has_failed = cut_short_by(facts.known).is_some()

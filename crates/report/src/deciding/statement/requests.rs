@@ -60,6 +60,7 @@ pub(crate) enum Gap<'run> {
 impl fmt::Display for Subject<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Load(Amounts { total: Some(total), has_fans: true, .. }) => write!(out, "a crowd of {}", counted((*total).into(), "fan")),
             Self::Load(Amounts { total: Some(total), .. }) => write!(out, "a load of {}", counted((*total).into(), "operation")),
             Self::Load(Amounts { duration: Some(duration), .. }) => write!(out, "a load of {}", seconds(duration.as_secs_f64())),
             Self::Load(Amounts { ends_sold_out: true, .. }) => out.write_str("a sale to the last ticket"),
@@ -152,7 +153,7 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
             "The load did not run to its end, because {gap}. Write less, use a shorter --duration, or make room in the cluster."
         ),
         (Subject::Load(_), Gap::Shortage(shortage)) => write!(out, "The load did not run to its end, because {gap}. {}", shortage.advice()),
-        (Subject::Load(Amounts { total: Some(_), .. }), Gap::Short { .. }) => {
+        (Subject::Load(Amounts { total: Some(_), has_fans: false, .. }), Gap::Short { .. }) => {
             write!(out, "{name} was requested, but {gap}. Use a longer --duration or a lower --total.")
         }
         (Subject::Load(_), _) => write!(out, "{name} was requested, but {gap}."),
