@@ -7,6 +7,7 @@ use ticketcd_base::settings::types::Objective;
 use ticketcd_client::etcd::outage_probe::{OutageProber, ProbeWrite};
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::names::FaultKind;
+use ticketcd_load::table::Workload;
 use ticketcd_testbed::fault::PlannedFault;
 use ticketcd_testbed::protocol::trigger::TriggerEvent;
 use ticketcd_testbed::testbed::Route;
@@ -65,7 +66,8 @@ fn write(plan: OutageProbePart<'_>) -> Option<ProbeWrite> {
         return None;
     }
     // Any other run stops its load when the quota is reached.
-    Some(if plan.faults.recovers_nospace() { ProbeWrite::Put } else { ProbeWrite::Delete })
+    let raises_alarms = matches!(&plan.load.workload, Workload::Auth(auth) if auth.raises_alarms);
+    Some(if plan.faults.recovers_nospace() || raises_alarms { ProbeWrite::Put } else { ProbeWrite::Delete })
 }
 
 /// Call this before the drain, because the audit needs a cluster at rest.

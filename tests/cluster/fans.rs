@@ -57,7 +57,8 @@ impl Sale {
 }
 
 pub fn first_sale_of_the_readme() -> Ticketcd {
-    let line = include_str!("../../README.md").lines().find(|line| line.starts_with("ticketcd run sale")).unwrap();
+    let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
+    let line = readme.lines().find(|line| line.starts_with("ticketcd run sale")).unwrap();
     ticketcd(&words(line).iter().skip(1).map(String::as_str).collect_vec())
 }
 

@@ -1,5 +1,5 @@
 //! A staged sale holds purchases back so that its faults meet them. That tests consistency, but the load's latencies and rates then
-//! describe ticketcd, and not etcd or the shop. They are taken out of the result here, so that no output can show them.
+//! describe ticketcd, and not etcd or the shop. They are taken out of the result here, so that no summary, report or comparison can show them.
 
 use crate::deciding::result::RunResult;
 use crate::measuring::drift::DriftSubject;

@@ -24,7 +24,7 @@ pub struct FateTable {
     pub wait_bound_ms: f64,
     /// A row for each outcome that occurred. The counts add up to the crowd, or to all orders that were due.
     pub rows: Vec<FateRow>,
-    /// The fans who heard "sold out", although the fans who came no later had left enough tickets. None without a crowd.
+    /// The fans whose tickets went to later fans, although the fans who came no later had left enough. None without a crowd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overtaken: Option<Figure>,
     /// The fans who gave up, and whose order took effect nevertheless. None without a crowd.
@@ -183,8 +183,17 @@ impl FateTable {
             figure.up_to(most, Unfinished::Waits).based_on(self.total())
         };
         let of_crowd = |figure: &Option<Figure>| figure.clone().ok_or(NotMeasured::OtherDemand(self.of));
+        // Fans who gave up never got their response. An impatient crowd must not make the waits look short.
+        let left_early = self.row(Fate::GaveUp).filter(|_| self.of == Demand::Fans);
+        let gave_up = left_early.map_or(0, |row| row.count);
+        let gave_up_late = left_early.and_then(|row| row.waits.as_ref()).map_or(0, |waits| waits.over_bound.value as u64);
+        let percentile = |figure: Figure, fate: Fate, tail_share: f64| {
+            let unanswered = without_outcome + if fate == Fate::GaveUp { 0 } else { gave_up };
+            let could_fill_tail = unanswered as f64 > tail_share * (self.count(fate) + unanswered) as f64;
+            if could_fill_tail { figure.up_to(f64::INFINITY, Unfinished::Waits) } else { figure }
+        };
         Ok(match metric {
-            FateMetric::WaitedOverBound(_) => widened(self.over_bound(), never_arrived),
+            FateMetric::WaitedOverBound(_) => widened(self.over_bound(), never_arrived + gave_up.saturating_sub(gave_up_late)),
             FateMetric::Overtaken => widened(of_crowd(&self.overtaken)?, without_outcome),
             FateMetric::ChargedAfterLeaving => widened(of_crowd(&self.charged_after_leaving)?, without_outcome),
             FateMetric::Cell(_, fate, column) => {
@@ -193,8 +202,8 @@ impl FateTable {
                 match column {
                     FateColumn::Count => widened(exact(self.count(fate)), without_outcome),
                     FateColumn::WaitedOverBound => widened(waits.map_or_else(|| exact(0), |waits| waits.over_bound), without_outcome),
-                    FateColumn::P50 => waits.ok_or(NotMeasured::NoSuchFate)?.p50,
-                    FateColumn::P99 => waits.ok_or(NotMeasured::NoSuchFate)?.p99,
+                    FateColumn::P50 => percentile(waits.ok_or(NotMeasured::NoSuchFate)?.p50, fate, 0.5),
+                    FateColumn::P99 => percentile(waits.ok_or(NotMeasured::NoSuchFate)?.p99, fate, 0.01),
                 }
             }
         })

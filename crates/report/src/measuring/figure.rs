@@ -140,7 +140,7 @@ pub(crate) enum Unfinished {
     Growth,
     /// Members that were running, but could not be measured.
     Members(Vec<String>),
-    /// The waits of fans or orders that timed out, were shed or did not finish, and of fans who never arrived.
+    /// The waits of fans or orders that timed out, were shed or did not finish, and of fans who never arrived or gave up.
     Waits,
     /// Orders of which a web shop does not show whether they took effect.
     UnlistedOrders,

@@ -207,7 +207,7 @@ fn explain_unfinished(unfinished: &Unfinished) -> Option<String> {
         Unfinished::Growth => return Some("the size passed the bound between two samples, around the end of that phase".to_owned()),
         Unfinished::KeepAlive => return Some("a keep-alive failed, so it is not known when its lease was due".to_owned()),
         Unfinished::Collectors => return Some("some writes timed out, or never reached a member's watch".to_owned()),
-        Unfinished::Waits => return Some("some orders timed out, were never sent or did not finish".to_owned()),
+        Unfinished::Waits => return Some("some orders timed out, were abandoned, were never sent or did not finish".to_owned()),
         Unfinished::UnlistedOrders => {
             ("the shop does not show whether some orders took effect", "describe its list of orders, with their keys, in shop.orders")
         }

@@ -113,6 +113,13 @@ impl Queue {
         has_lost_to_later_fans
     }
 
+    /// Whether too few tickets for this order were left in the end.
+    fn is_gone(&self, order: &Order) -> bool {
+        let Some(types) = self.stock.0.get(&order.request.event) else { return false };
+        let left = |tickets: &TicketType| tickets.tickets.saturating_sub(tickets.taken.until(Nanos::MAX));
+        order.request.quantities.iter().any(|(kind, quantity)| types.get(kind).is_some_and(|tickets| left(tickets) < *quantity))
+    }
+
     /// Passes each order on to `emit`. The last order of each fan gets that fan's wait and harms, and the others lose their waits.
     pub(super) fn decide(&self, orders: impl Iterator<Item = Order>, mut emit: impl FnMut(Order)) {
         let fan_of = |order: &Order| order.placement.filter(|_| order.wait.is_some()).map(|placement| placement.buyer);
@@ -144,7 +151,8 @@ impl Queue {
         // A fan who gave up has stopped waiting, so unlike a timeout, that is the whole wait.
         let wait = Wait { fate, microseconds, is_lower_bound: fate == Fate::Unfinished };
 
-        let is_overtaken_if = |takings| fate == Fate::SoldOut && orders.iter().any(|order| self.was_overtaken(order, takings));
+        let has_missed_out = fate == Fate::SoldOut || fate == Fate::GaveUp && self.took_effect(last) == Some(false) && self.is_gone(last);
+        let is_overtaken_if = |takings| has_missed_out && orders.iter().any(|order| self.was_overtaken(order, takings));
         let is_certain = is_overtaken_if(|tickets| &tickets.maybe_taken);
         let is_possible = is_certain || is_overtaken_if(|tickets| &tickets.taken);
         let harms = Harms {

@@ -105,10 +105,11 @@ fn every_fan_ends_in_exactly_one_way() {
         [(Fate::GotTickets, 3), (Fate::SoldOut, 2), (Fate::GaveUp, 3), (Fate::Unfinished, 1), (Fate::NeverArrived, 1)]
     );
     let metrics = ["fans.overtaken", "fans.charged_after_leaving", "fans.waited_over_bound", "fans.gave_up.p99"];
-    assert_eq!(metrics.map(|metric| measured(&run, metric)), [1.0, 2.0, 3.0, 5_000.0].map(Some));
-    // The two fans without an outcome might have waited too long as well.
-    let outcomes = [3, 5, 6].map(|bound| run.decide(&format!("fans.waited_over_bound below {bound}")).outcome);
+    assert_eq!(metrics.map(|metric| measured(&run, metric)), [2.0, 2.0, 3.0, 5_000.0].map(Some));
+    // The two fans without an outcome might have waited too long as well, and so might the two who gave up at once.
+    let outcomes = [3, 7, 8].map(|bound| run.decide(&format!("fans.waited_over_bound below {bound}")).outcome);
     assert_eq!(outcomes, [Missed, Unknown, Met]);
+    assert_eq!(run.decide("fans.got_tickets.p99 below 4s").outcome, Unknown, "half of the crowd got no response");
     assert_eq!(["orders.waited_over_bound", "fans.refused.p50"].map(|metric| measured(&run, metric)), [None, None]);
 }
 
@@ -120,7 +121,7 @@ fn every_output_has_the_table_and_the_harms() {
     assert!(run.summary().contains("sold out 2 2.0 s 2.0 s 2 gave up 3"), "{on_terminal}");
     assert!(!on_terminal.contains("buyers") && !on_terminal.contains("Latency"), "{on_terminal}");
     for text in [run.summary(), run.file("summary.md"), run.file("report.html"), summary::brief(&run.report.result, Screen::none())] {
-        for phrase in ["10 fans", "aited over 1 s", "never arrived", "1 fan was overtaken", "2 fans were charged after leaving"] {
+        for phrase in ["10 fans", "aited over 1 s", "never arrived", "2 fans were overtaken", "2 fans were charged after leaving"] {
             assert!(text.contains(phrase), "{phrase:?} is not in:\n{text}");
         }
     }
@@ -154,7 +155,11 @@ fn naive_fans(events: &[Event], stock: i64, bought: &[OrderKey]) -> BTreeMap<u32
             OrderOutcome::SoldOut => "sold_out",
             _ => "gave_up",
         };
-        let is_overtaken = fate == "sold_out" && placed.iter().filter(|order| order.order.buyer == fan).any(|order| came_in_time(&order));
+        let (kind, quantity) = &placed.iter().find(|order| order.order == last.order).unwrap().items[0];
+        let sold = placed.iter().filter(|other| bought.contains(&other.order) && other.items[0].0 == *kind).map(|other| other.items[0].1);
+        let has_missed_out =
+            fate == "sold_out" || fate == "gave_up" && !bought.contains(&last.order) && stock - sold.sum::<i64>() < *quantity;
+        let is_overtaken = has_missed_out && placed.iter().filter(|order| order.order.buyer == fan).any(|order| came_in_time(&order));
         Fan { fate, wait_us: wait.min(PATIENCE) / 1_000, is_overtaken, is_charged: fate == "gave_up" && bought.contains(&last.order) }
     };
     placed.iter().map(|order| order.order.buyer).unique().map(|fan| (fan, describe(fan))).collect()
