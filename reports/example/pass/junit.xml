@@ -7,7 +7,7 @@
             <property name="etcd" value="3.7.5"/>
             <property name="members" value="3"/>
             <property name="ticketcd" value="0.1.0"/>
-            <property name="scenario_sha256" value="a437413bbfe8a0abfa11baede8fa99400059b867ccee366d9f9160b38ed24967"/>
+            <property name="scenario_sha256" value="c34f4d703cf7d841cf3cf7c09845202b0805217202cc9b591aa0a2886772aefd"/>
         </properties>
         <testcase name="example-pass" classname="run" time="0.000"/>
         <testcase name="divergence" classname="check" time="0.000"/>
