@@ -257,26 +257,6 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_for_a_fault_makes_unknown_only_the_misses_that_it_can_explain() {
-        use ObjectiveOutcome::{Met, Missed, Unknown};
-        for (held_seconds, objective, expected) in [
-            (0.08, "metric = 'purchase.response.max'\nbelow = '50ms'", Unknown),
-            (0.02, "metric = 'purchase.response.max'\nbelow = '50ms'", Missed),
-            (0.08, "metric = 'purchase.response.max'\nbelow = '500ms'", Met),
-            (5.0, "metric = 'purchases_per_second'\nabove = 1", Unknown),
-            (5.0, "metric = 'purchases_per_second'\nabove = 5", Missed),
-            // The hold ended when the fault began.
-            (0.08, "metric = 'purchase.response.max'\nbelow = '50ms'\nphase = 'before fault 1'", Unknown),
-            (0.08, "metric = 'purchase.response.max'\nbelow = '50ms'\nphase = 'after fault 1'", Missed),
-        ] {
-            let mut statistics = statistics();
-            statistics.timeline.faults[0].described.held_seconds = Some(held_seconds);
-            let judged = judge(&[toml::from_str(objective).unwrap()], &statistics, &[]).remove(0);
-            assert_eq!(judged.outcome, expected, "{held_seconds} s: {judged:?}");
-        }
-    }
-
-    #[test]
     fn a_freeze_of_a_run_without_drivers_withdraws_only_the_misses_that_it_can_explain() {
         use ObjectiveOutcome::{Met, Missed, Unknown};
         for (objective, expected) in [

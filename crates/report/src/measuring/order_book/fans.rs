@@ -114,9 +114,9 @@ impl Queue {
     }
 
     /// Whether too few tickets for this order were left in the end.
-    fn is_gone(&self, order: &Order) -> bool {
+    fn is_gone(&self, order: &Order, takings: fn(&TicketType) -> &Takings) -> bool {
         let Some(types) = self.stock.0.get(&order.request.event) else { return false };
-        let left = |tickets: &TicketType| tickets.tickets.saturating_sub(tickets.taken.until(Nanos::MAX));
+        let left = |tickets: &TicketType| tickets.tickets.saturating_sub(takings(tickets).until(Nanos::MAX));
         order.request.quantities.iter().any(|(kind, quantity)| types.get(kind).is_some_and(|tickets| left(tickets) < *quantity))
     }
 
@@ -151,13 +151,17 @@ impl Queue {
         // A fan who gave up has stopped waiting, so unlike a timeout, that is the whole wait.
         let wait = Wait { fate, microseconds, is_lower_bound: fate == Fate::Unfinished };
 
-        let has_missed_out = fate == Fate::SoldOut || fate == Fate::GaveUp && self.took_effect(last) == Some(false) && self.is_gone(last);
-        let is_overtaken_if = |takings| has_missed_out && orders.iter().any(|order| self.was_overtaken(order, takings));
-        let is_certain = is_overtaken_if(|tickets| &tickets.maybe_taken);
-        let is_possible = is_certain || is_overtaken_if(|tickets| &tickets.taken);
+        let took_effect = self.took_effect(last);
+        let has_missed_out =
+            |got_nothing: bool, takings| fate == Fate::SoldOut || fate == Fate::GaveUp && got_nothing && self.is_gone(last, takings);
+        let came_in_time = |takings| orders.iter().any(|order| self.was_overtaken(order, takings));
+        let is_certain =
+            has_missed_out(took_effect == Some(false), |tickets| &tickets.taken) && came_in_time(|tickets| &tickets.maybe_taken);
+        let is_possible =
+            has_missed_out(took_effect != Some(true), |tickets| &tickets.maybe_taken) && came_in_time(|tickets| &tickets.taken);
         let harms = Harms {
             is_overtaken: (is_certain == is_possible).then_some(is_certain),
-            is_charged_after_leaving: if fate == Fate::GaveUp { self.took_effect(last) } else { Some(false) },
+            is_charged_after_leaving: if fate == Fate::GaveUp { took_effect } else { Some(false) },
         };
         Some((wait, harms))
     }

@@ -270,13 +270,14 @@ fn a_web_shop_without_a_list_leaves_the_harms_open() {
     let run = web_sale(&fans, None);
     assert_eq!(counts(&run), [(Fate::Accepted, 1), (Fate::SoldOut, 1), (Fate::GaveUp, 2)]);
     let text = run.summary();
-    assert!(text.contains("At least 1 fan was charged after leaving") && text.contains("Up to 1 fan was overtaken"), "{text}");
+    // If the first fan's order was lost, the second and the last fan got the tickets, and overtook the other two.
+    assert!(text.contains("At least 1 fan was charged after leaving") && text.contains("Up to 2 fans were overtaken"), "{text}");
     assert_eq!(run.decide("fans.charged_after_leaving below 2").outcome, Unknown);
     assert_eq!(export(&run)[0]["charged_after_leaving"], "unknown");
 
     let listed = web_sale(&fans, Some(&[1, 3]));
     assert_eq!(listed.decide("fans.charged_after_leaving below 2").outcome, Met);
-    assert_eq!(measured(&listed, "fans.overtaken"), Some(1.0));
+    assert_eq!(measured(&listed, "fans.overtaken"), Some(2.0));
 }
 
 #[test]
