@@ -278,7 +278,7 @@ fn a_missing_or_crashing_script_is_reported_as_such() {
     sell().expect_code(64).expect_unwrapped("the script buy.sh does not exist");
     machine.script("buy.sh", "exit 3");
     let output = sell();
-    output.expect_code(2).expect_unwrapped("the purchase script failed on").expect_unwrapped("lost to script errors");
+    output.expect_code(2).expect_unwrapped("the purchase script failed on").expect_unwrapped("failed because of the script");
     assert!(!output.text().contains("declined") && !output.text().contains("longer load.duration"), "{output}");
 }
 

@@ -56,7 +56,7 @@ fn the_example_passes_and_its_broken_mode_oversells_by_a_lost_update() {
     let correct = WebShopRun::run("exec-web", &[], &command);
     correct.output.expect_code(0).expect_unwrapped("no order was lost or duplicated, and revenue adds up");
     correct.output.expect_unwrapped("did not cover seat numbers, limits per user, cancellations or order lookups");
-    assert!(crate::support::undisturbed_lines(&correct.output.stdout) <= 20 && correct.output.runs == 1, "{}", correct.output);
+    assert!(crate::support::undisturbed_lines(&correct.output.stdout) <= 24 && correct.output.runs == 1, "{}", correct.output);
     // Half of the buyers waited for the stalled instance.
     let slowest = correct.json("run/result.json")["latency"][0]["max_ms"].as_f64();
     assert!(slowest > Some(3_500.0), "{slowest:?}");
@@ -106,7 +106,7 @@ fn each_mistake_gets_its_anomaly() {
 fn an_accepted_order_is_settled_from_the_list() {
     let sale = WebShopRun::at("queues", &["shop.buy.accepted=[{ status = 202 }]"]);
     let listed = format!("the shop lists {} of 121 accepted orders", sale.json("seen.json")["orders"]);
-    sale.output.expect_code(0).expect_stdout("61 of 61 sold").expect_stdout("120 accepted").expect_unwrapped(&listed);
+    sale.output.expect_code(0).expect_stdout("61 of 61 sold").expect_unwrapped("accepted 120 ").expect_unwrapped(&listed);
     assert!(!sale.output.unwrapped().contains("no order was lost"), "{}", sale.output);
     WebShopRun::at("queues-blindly", &["shop.buy.accepted=[{ status = 202 }]"]).expect_anomaly("oversell", "oversold");
 }

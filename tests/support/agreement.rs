@@ -144,13 +144,14 @@ fn record(result: &RunResult, directory: &Path) -> Rules {
     let (load, history) = (&result.load, directory.join("history.zst"));
     let scenario: toml::Table = fs::read_to_string(directory.join("scenario.toml")).unwrap_or_default().parse().unwrap_or_default();
     let buyers = scenario.get("load").and_then(|load| load.get("buyers")?.as_integer()).map_or(u64::MAX, i64::unsigned_abs);
+    let customers = result.crowd.map_or(buyers, |crowd| u64::from(crowd.fans));
     let mut in_flight = result.faults.iter().filter_map(|fault| fault.in_flight).chain(load.in_flight_peak);
     let is_sale = |event: &Event| matches!(event, Event::OrderClosed(closed) if matches!(closed.outcome, OrderOutcome::Sold { .. }));
     let is_short = fs::metadata(&history).is_ok_and(|file| file.len() <= RECOUNTED_BYTES_MAX) && load.orders() > 0;
     let recounted = is_short.then(|| HistoryReader::open(&history).unwrap().map_while(Result::ok).filter(is_sale).count() as u64);
     let confirmed = load.sold + load.cancelled + load.warm_up.sold + load.warm_up.cancelled;
     vec![
-        ("no more orders are in flight than there are buyers", in_flight.all(|in_flight| in_flight.orders <= buyers)),
+        ("no more orders are in flight than there are fans or buyers", in_flight.all(|in_flight| in_flight.orders <= customers)),
         ("no more buyers were served than ordered", load.fairness.buyers_served <= load.fairness.buyers_tried),
         ("the history has every sale that is counted", recounted.is_none_or(|recounted| confirmed <= recounted)),
     ]

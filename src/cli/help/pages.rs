@@ -7,7 +7,7 @@ type Example = (&'static str, &'static str);
 pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
     (
         "ticketcd run",
-        &["fans", "clients", "rate", "duration", "fault", "set", "vary", "objective", "endpoints", "etcd", "strategy", "live", "dry-run"],
+        &["fans", "clients", "rate", "fault", "set", "vary", "objective", "endpoints", "etcd", "strategy", "catalogue", "live", "dry-run"],
     ),
     ("ticketcd verify", &["etcd", "endpoints", "budget", "jobs", "backend", "seed", "out", "json"]),
     ("ticketcd capacity", &["objective", "endpoints", "etcd", "clients", "duration", "set", "out", "dry-run"]),

@@ -120,7 +120,7 @@ impl OrderCounts {
             (self.sold_out, "sold out"),
             (self.gave_up, "gave up"),
             (self.declined, "declined"),
-            (self.script_failed, "lost to script errors (see script.log)"),
+            (self.script_failed, "failed because of the script (see script.log)"),
             (self.failed, "failed"),
             (self.unfinished, "unfinished"),
         ])

@@ -117,7 +117,7 @@ fn add_outcomes(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
                 }
                 lines.add("Orders", parts);
             } else if orders.script_failed > 0 {
-                lines.add("Script", [format!("{} lost to script errors (see script.log)", counted_were(orders.script_failed, "order"))]);
+                lines.add("Script", [format!("{} failed because of the script (see script.log)", counted(orders.script_failed, "order"))]);
             }
             let noun = if has_line_of_orders { "more operation" } else { "operation" };
             lines.add("Shed", (shed > 0).then(|| format!("{} never sent, because every buyer was busy", counted_were(shed, noun))));

@@ -39,6 +39,9 @@ const FAULTS_MAX: usize = 12;
 /// Sentences of an explanation in Markdown, at most: the step summary of a CI system is read at a glance.
 const SENTENCES_MAX: usize = 6;
 
+/// A screen has 24 lines, and the report's path, an empty line and the last line follow the summary.
+const SHORT_LINES_MAX: usize = 21;
+
 /// Columns for a label such as "Concurrency", and the space behind it.
 const LABEL_COLUMNS: usize = 13;
 
@@ -55,7 +58,16 @@ pub fn render_with<'run>(facts: impl Into<Facts<'run>>, verbosity: Verbosity, sc
         Verbosity::Verbose => summary.shows_diagnoses = true,
     }
     summary.all_sections(verbosity);
-    summary.write()
+    if summary.is_short { on_one_screen(&summary.write()) } else { summary.write() }
+}
+
+/// Removes empty lines that would push the verdict off the screen. Those at the ends go first, because tables need theirs most.
+fn on_one_screen(text: &str) -> String {
+    let lines = text.split_inclusive('\n').collect_vec();
+    let gaps = lines.iter().positions(|line| *line == "\n").collect_vec();
+    let [first, inner @ .., _, last] = &gaps[..] else { return text.to_owned() };
+    let removed = [first, last].into_iter().chain(inner).take(lines.len().saturating_sub(SHORT_LINES_MAX)).collect_vec();
+    lines.iter().enumerate().filter(|(index, _)| !removed.contains(&index)).map(|(_, line)| *line).collect()
 }
 
 /// `summary.md`, for the step summary of a CI system.
@@ -192,7 +204,7 @@ struct Summary<'run> {
     screen: Screen,
     /// Whether it says what limited the speed, and what stands out about the members.
     shows_diagnoses: bool,
-    /// Whether it is a passing sale that has to fit into 22 lines.
+    /// Whether it is a passing sale that has to fit on one screen.
     is_short: bool,
     /// Whether it leaves out what it has said already, or what only `--verbose` is asked for.
     says_things_once: bool,

@@ -217,7 +217,7 @@ fn an_order_that_a_script_loses_has_failed() {
     assert_outcomes(&run, &[("failed_share below 49%", Missed)]);
     assert_says(
         &run,
-        &["failed 100", "100 orders were lost to script errors", "100 of 200 operations (50%), most often with \"the script ended\""],
+        &["failed 100", "100 orders failed because of the script", "100 of 200 operations (50%), most often with \"the script ended\""],
     );
 }
 

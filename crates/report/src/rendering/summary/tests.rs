@@ -175,3 +175,11 @@ fn the_last_line_is_one_line_for_programs_and_wrapped_between_its_parts_on_a_ter
     let on_terminal = last_line(&result, &directory, Screen::plain(80));
     assert!(on_terminal.lines().last().is_some_and(|line| line.starts_with("rerun: ticketcd rerun reports/x")), "{on_terminal}");
 }
+
+#[test]
+fn a_tall_summary_gives_up_empty_lines_but_keeps_its_tables_apart() {
+    let summary = |faults: usize| format!("heading\n\nverdict\n\nsale\n\nfans\n\n{}\nuntested\n", "fault\n".repeat(faults));
+    assert_eq!(on_one_screen(&summary(11)), summary(11));
+    assert_eq!(on_one_screen(&summary(13)), format!("heading\nverdict\n\nsale\n\nfans\n\n{}untested\n", "fault\n".repeat(13)));
+    assert_eq!(on_one_screen(&summary(30)), format!("heading\nverdict\nsale\nfans\n\n{}untested\n", "fault\n".repeat(30)));
+}
