@@ -130,7 +130,7 @@ impl Scenario {
         };
         let warm_up = if load.warm_up.0.is_zero() { String::new() } else { format!(", after a warm-up of {}", time(load.warm_up.0)) };
         let mut lines = match &load.fans {
-            Some(fans) => fan_lines(fans),
+            Some(fans) => fan_lines(fans, load.timeout.0),
             None => vec![format!("{} {}{warm_up}", counted(load.buyers.into(), client), self.length()), arrivals_line(&load.arrivals)],
         };
         lines.push(work);
@@ -212,7 +212,7 @@ fn start_time(fault: &PlannedFault) -> String {
     }
 }
 
-fn fan_lines(fans: &Fans) -> Vec<String> {
+fn fan_lines(fans: &Fans, timeout: Duration) -> Vec<String> {
     let shape = match fans.shape {
         _ if fans.over().is_zero() => "",
         Shape::Even => ", at equal intervals",
@@ -221,7 +221,7 @@ fn fan_lines(fans: &Fans) -> Vec<String> {
     };
     let retries = fans.retries.map(|retries| format!(", tries again at most {}", counted(retries.into(), "time"))).unwrap_or_default();
     let mut lines = vec![
-        format!("{}{shape}", describe_crowd(fans.info())),
+        format!("{}{shape}", describe_crowd(fans.info(timeout))),
         format!("each orders once{retries} and leaves after {}", time(fans.patience.0)),
     ];
     if fans.other_choices > 0 {

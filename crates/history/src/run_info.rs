@@ -99,6 +99,8 @@ pub struct CrowdInfo {
     pub over_nanos: Nanos,
     /// How long after its arrival a fan leaves.
     pub patience_nanos: Nanos,
+    /// How long a fan waits for the response to one request.
+    pub timeout_nanos: Nanos,
 }
 
 /// A part of a scenario that was left out, because a flag or the key `optional` allowed that.

@@ -95,8 +95,13 @@ impl Fans {
         ((self.rate() * time.as_secs_f64()).ceil() as u32).min(self.count())
     }
 
-    pub fn info(&self) -> CrowdInfo {
-        CrowdInfo { fans: self.count(), over_nanos: nanos(self.over()), patience_nanos: nanos(self.patience.0) }
+    pub fn info(&self, timeout: Duration) -> CrowdInfo {
+        CrowdInfo {
+            fans: self.count(),
+            over_nanos: nanos(self.over()),
+            patience_nanos: nanos(self.patience.0),
+            timeout_nanos: nanos(timeout),
+        }
     }
 
     /// The arrival time of every fan, in nanoseconds since the start of the load.

@@ -132,12 +132,15 @@ impl Column {
         self.heading.trim_start_matches('#')
     }
 
-    /// The heading on a page. Names such as `etcd` and `p99` begin in lower case everywhere.
     fn title(&self) -> String {
-        let name = self.name();
-        let is_name = name.starts_with("etcd") || name.contains('_') || name.chars().nth(1).is_some_and(|letter| letter.is_ascii_digit());
-        if is_name { name.to_owned() } else { capitalized(name) }
+        as_title(self.name())
     }
+}
+
+/// A heading on a page. Names such as `etcd` and `p99` begin in lower case everywhere.
+pub(super) fn as_title(text: &str) -> String {
+    let is_name = text.starts_with("etcd") || text.contains('_') || text.chars().nth(1).is_some_and(|letter| letter.is_ascii_digit());
+    if is_name { text.to_owned() } else { capitalized(text) }
 }
 
 /// A text whose first letter is a capital.

@@ -7,7 +7,7 @@
             <property name="etcd" value="3.7.5"/>
             <property name="members" value="3"/>
             <property name="ticketcd" value="0.1.0"/>
-            <property name="scenario_sha256" value="c34f4d703cf7d841cf3cf7c09845202b0805217202cc9b591aa0a2886772aefd"/>
+            <property name="scenario_sha256" value="c7b593fb86a21347cf2c65e3c500ef2ea866d7749f6f2743d11c63ac5083a6e4"/>
         </properties>
         <testcase name="example-pass" classname="run" time="0.000"/>
         <testcase name="divergence" classname="check" time="0.000"/>

@@ -13,97 +13,97 @@
             <property name="scenario_sha256" value="461bb606015535de800f63e764de0e9660928a53adf15c00e39258dad37d7195"/>
         </properties>
         <testcase name="example-violation" classname="run" time="0.000">
-            <skipped message="expected: 183 tickets were sold, but only 88 exist. Revenue is off by 5,318.10.">  VIOLATION    183 tickets were sold, but only 88 exist. Revenue is off by 5,318.10.
+            <skipped message="expected: 174 tickets were sold, but only 88 exist. Revenue is off by 5,002.20.">  VIOLATION    174 tickets were sold, but only 88 exist. Revenue is off by 5,002.20.
                The purchase strategy `naive` lost updates. etcd kept its guarantees.
 
   Two buyers read the same stock, and the later write overwrote the earlier one. The table shows the ticket type ‘pink’ of ‘The wandering station’.
 
        time  buyer  action             stock in etcd
-    0.284 s  2      reads 48           48
-    0.296 s  5      reads 48           48
-    0.346 s  2      buys 1, writes 47  47
-    0.346 s  5      buys 2, writes 46  46             should be 45
+    0.299 s  2      reads 48           48
+    0.309 s  5      reads 48           48
+    0.360 s  2      buys 1, writes 47  47
+    0.360 s  5      buys 2, writes 46  46             should be 45
 
-  This happened 73 times. The `conservation` check reports it as `lost_update`.
+  This happened 67 times. The `conservation` check reports it as `lost_update`.
   Failed checks: oversell, conservation, revenue, answers.
 
-  Tickets      183 sold = 88 real + 95 oversold, from a stock of 88
-  Revenue      5,176.80 by stock counters · 10,494.90 by purchase records · 10,494.90 by receipts
-  Throughput   75/s (128 orders sold in 1.7 s)
-  Concurrency  20 buyers, with up to 7 orders and 2 purchase transactions in flight
+  Tickets      174 sold = 88 real + 86 oversold, from a stock of 88
+  Revenue      5,176.80 by stock counters · 10,179.00 by purchase records · 10,179.00 by receipts
+  Throughput   79/s (122 orders sold in 1.5 s)
+  Concurrency  20 buyers, with up to 7 orders and 3 purchase transactions in flight
 
-  183 orders   count     p50     p99  waited over 1 s
-  got tickets    128   24 ms   25 ms                0
-  sold out        55  1.1 ms  2.4 ms                0
+  184 orders   count     p50     p99  waited over 1 s
+  got tickets    122   23 ms   27 ms                0
+  sold out        62  1.1 ms  1.7 ms                0
 </skipped>
         </testcase>
         <testcase name="collectors" classname="check" time="0.000"/>
         <testcase name="oversell" classname="check" time="0.000">
-            <skipped message="expected: 183 tickets were sold, but only 88 exist. More tickets were sold than exist (oversold, found 67 times).">
-  oversell · oversold, 67 times, first at 0.885 s
-    At revision 64 (0.885 s), order rmyjprr32-11-3 of user nadia.young12 bought 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 41 of 40.
-    Order rmyjprr32-11-3 of user nadia.young12 (buyer 11, revision 64) bought 1 and wrote 18 left, computed from the 19 that were left before order rmyjprr32-8-4 of user paolo.ulrich9 (buyer 8, revision 62), which bought 1. By then 17 were left, so it should have written 16: the later write erased the earlier one.
+            <skipped message="expected: 174 tickets were sold, but only 88 exist. More tickets were sold than exist (oversold, found 61 times).">
+  oversell · oversold, 61 times, first at 0.895 s
+    At revision 64 (0.895 s), order rmyjr5mw6-11-3 of user nadia.young12 bought 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 41 of 40.
+    Order rmyjr5mw6-11-3 of user nadia.young12 (buyer 11, revision 64) bought 1 and wrote 18 left, computed from the 19 that were left before order rmyjr5mw6-8-4 of user paolo.ulrich9 (buyer 8, revision 62), which bought 1. By then 17 were left, so it should have written 16: the later write erased the earlier one.
     Including this one, 19 sales of this ticket type had written a wrong stock by then.
     Worst case:
-    At revision 132 (1.962 s), order rmyjprr32-9-7 of user hedy.esposito30 bought 1 pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 105 of 48.
-    Order rmyjprr32-16-7 of user oscar.olsen37 (buyer 16, revision 129) and order rmyjprr32-2-7 of user marco.esposito23 (buyer 2, revision 131) both saw 2 left: the first bought 2, the second bought 1 and wrote 1 left. By then 1 was left, so it should have written 0: the later write erased the earlier one.
-    Including this one, 42 sales of this ticket type had written a wrong stock by then.
+    At revision 126 (1.815 s), order rmyjr5mw6-1-4 of user alan.weber2 bought 1 pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 96 of 48.
+    Order rmyjr5mw6-13-5 of user marco.colombo34 (buyer 13, revision 122) and order rmyjr5mw6-9-5 of user hedy.esposito30 (buyer 9, revision 123) both saw 5 left: the first bought 2, the second bought 1 and wrote 4 left. By then 3 were left, so it should have written 2: the later write erased the earlier one.
+    Including this one, 35 sales of this ticket type had written a wrong stock by then.
 </skipped>
         </testcase>
         <testcase name="conservation" classname="check" time="0.000">
-            <skipped message="expected: The stock is wrong: one sale overwrote another 73 times. An event&apos;s counter differs from the sum of its tickets (event_counter, found 52 times). A write based on an outdated stock count overwrote another write (lost_update, found 73 times).">
-  conservation · event counter, 52 times, first at 0.346 s
-    At revision 6 (0.346 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 87, but its tickets have 86 left.
-    Order rmyjprr32-1-1 of user alan.weber2 wrote that revision: it bought 1 yellow.
+            <skipped message="expected: The stock is wrong: one sale overwrote another 67 times. An event&apos;s counter differs from the sum of its tickets (event_counter, found 53 times). A write based on an outdated stock count overwrote another write (lost_update, found 67 times).">
+  conservation · event counter, 53 times, first at 0.360 s
+    At revision 6 (0.360 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 87, but its tickets have 86 left.
+    Order rmyjr5mw6-1-1 of user alan.weber2 wrote that revision: it bought 1 yellow.
     After this write, the event&apos;s counter no longer matched the sum of its tickets. The table shows the counter of ‘The wandering station’.
 
          time  buyer  action  event counter
-      0.346 s  1      buys 1  87             should be 86
+      0.360 s  1      buys 1  87             should be 86
     Worst case:
-    At revision 112 (1.383 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 42, but its tickets have 14 left.
-    Order rmyjprr32-7-6 of user anna.allen28 wrote that revision: it bought 1 pink.
+    At revision 117 (1.508 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 38, but its tickets have 6 left.
+    Order rmyjr5mw6-3-8 of user elena.silva24 wrote that revision: it bought 1 pink.
     After this write, the event&apos;s counter no longer matched the sum of its tickets. The table shows the counter of ‘The wandering station’.
 
          time  buyer  action  event counter
-      1.383 s  7      buys 1  42             should be 14
+      1.508 s  3      buys 1  38             should be 6
 
-  conservation · lost update, 73 times, first at 0.346 s
-    At revision 7 (0.346 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 46 left and 3 sold: 49 instead of 48.
-    Order rmyjprr32-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmyjprr32-5-1 of user sofia.jensen6 (buyer 5, revision 7) both saw 48 left: the first bought 1, the second bought 2 and wrote 46 left. By then 47 were left, so it should have written 45: the later write erased the earlier one.
+  conservation · lost update, 67 times, first at 0.360 s
+    At revision 7 (0.360 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 46 left and 3 sold: 49 instead of 48.
+    Order rmyjr5mw6-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmyjr5mw6-5-1 of user sofia.jensen6 (buyer 5, revision 7) both saw 48 left: the first bought 1, the second bought 2 and wrote 46 left. By then 47 were left, so it should have written 45: the later write erased the earlier one.
     Two buyers read the same stock, and the later write overwrote the earlier one. The table shows the ticket type ‘pink’ of ‘The wandering station’.
 
          time  buyer  action             stock in etcd
-      0.284 s  2      reads 48           48
-      0.296 s  5      reads 48           48
-      0.346 s  2      buys 1, writes 47  47
-      0.346 s  5      buys 2, writes 46  46             should be 45
+      0.299 s  2      reads 48           48
+      0.309 s  5      reads 48           48
+      0.360 s  2      buys 1, writes 47  47
+      0.360 s  5      buys 2, writes 46  46             should be 45
     Worst case:
-    At revision 8 (0.346 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 47 left and 4 sold: 51 instead of 48; before it, the sum was 49.
-    Order rmyjprr32-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmyjprr32-10-1 of user nadia.larsen11 (buyer 10, revision 8) both saw 48 left: the first bought 1, the second bought 1 and wrote 47 left. By then 46 were left, so it should have written 45: the later write erased the earlier one.
+    At revision 8 (0.360 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 47 left and 4 sold: 51 instead of 48; before it, the sum was 49.
+    Order rmyjr5mw6-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmyjr5mw6-10-1 of user nadia.larsen11 (buyer 10, revision 8) both saw 48 left: the first bought 1, the second bought 1 and wrote 47 left. By then 46 were left, so it should have written 45: the later write erased the earlier one.
     Including this one, 2 sales of this ticket type had written a wrong stock by then.
     Two buyers read the same stock, and the later write overwrote the earlier one. The table shows the ticket type ‘pink’ of ‘The wandering station’.
 
          time  buyer   action             stock in etcd
-      0.284 s  2       reads 48           48
-      0.300 s  10      reads 48           48
-      0.346 s  2       buys 1, writes 47  47
+      0.299 s  2       reads 48           48
+      0.315 s  10      reads 48           48
+      0.360 s  2       buys 1, writes 47  47
                others  make 1 more sale   46
-      0.346 s  10      buys 1, writes 47  47             should be 45
+      0.360 s  10      buys 1, writes 47  47             should be 45
 </skipped>
         </testcase>
         <testcase name="revenue" classname="check" time="0.000">
-            <skipped message="expected: Revenue is off by 5,318.10. The stock counters and the purchase records show different revenue (counters_differ_from_records, found once).">
-  revenue · counters differ from records, once at 2.268 s
-    At revision 133 (2.268 s), the revenue of event:6553d0f4-fcc5-4643-b92d-98960898de40 is 5176.80 by the ticket counters and 10494.90 by the purchase records.
-    By the purchase records, it is 5318.10 higher than by the ticket counters.
+            <skipped message="expected: Revenue is off by 5,002.20. The stock counters and the purchase records show different revenue (counters_differ_from_records, found once).">
+  revenue · counters differ from records, once at 2.285 s
+    At revision 127 (2.285 s), the revenue of event:6553d0f4-fcc5-4643-b92d-98960898de40 is 5176.80 by the ticket counters and 10179.00 by the purchase records.
+    By the purchase records, it is 5002.20 higher than by the ticket counters.
 </skipped>
         </testcase>
         <testcase name="ledger" classname="check" time="0.000"/>
         <testcase name="refusal" classname="check" time="0.000"/>
         <testcase name="answers" classname="check" time="0.000">
-            <skipped message="expected: 67 orders were confirmed beyond the stock. The buyers were promised more tickets than exist (confirmed_beyond_stock, found 67 times).">
-  answers · confirmed beyond stock, 67 times, first at 0.885 s
-    At 0.885 s, order rmyjprr32-11-3 for 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 was confirmed, which brought the confirmed yellow tickets to 41 of 40.
+            <skipped message="expected: 61 orders were confirmed beyond the stock. The buyers were promised more tickets than exist (confirmed_beyond_stock, found 61 times).">
+  answers · confirmed beyond stock, 61 times, first at 0.895 s
+    At 0.895 s, order rmyjr5mw6-11-3 for 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 was confirmed, which brought the confirmed yellow tickets to 41 of 40.
 </skipped>
         </testcase>
         <testcase name="indexes" classname="check" time="0.000"/>

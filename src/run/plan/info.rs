@@ -7,7 +7,6 @@ use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{Detours, FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
-use ticketcd_load::fans::Fans;
 use ticketcd_model::Keyspace;
 use ticketcd_testbed::testbed::Prepared;
 
@@ -78,7 +77,7 @@ pub(super) fn describe(
             },
         },
         host: host::describe(),
-        crowd: scenario.load.fans.as_ref().map(Fans::info),
+        crowd: scenario.load.fans.as_ref().map(|fans| fans.info(scenario.load.timeout.0)),
         expect: scenario.expect.clone(),
         drivers: DriverInfo::sharing(scenario.load.clients(), scenario.load.drivers.unwrap_or(0)),
         pods: in_pod.map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),

@@ -62,7 +62,8 @@ fn page(directory: &Path, matrix: &MatrixResult, runs: &[Option<StoredRun>]) -> 
     let drawn: Vec<_> = variants.iter().map(line).filter(|(_, runs)| !runs.is_empty()).take(CLASSES.len()).collect();
     let lines: Vec<_> =
         drawn.iter().map(|(name, runs)| (name.clone(), runs.iter().map(|run| (run.0.facts().series(), &run.1)).collect())).collect();
-    let mean = (matrix.repetitions > 1).then(|| format!("Each line is the mean of up to {DRAWN_RUNS_MAX} runs. "));
+    let most_runs = drawn.iter().map(|(_, runs)| runs.len()).max().unwrap_or(0);
+    let mean = (most_runs > 1).then(|| format!("Each line is the mean of up to {most_runs} runs. "));
     let left_out = (variants.len() > CLASSES.len()).then(|| format!("The first {} variants are drawn.", CLASSES.len()));
     Page {
         title: format!("{}: {}", matrix.scenario, counted(matrix.rows.len() as u64, "run")),

@@ -28,7 +28,7 @@ pub(crate) fn of_fans(fate: Fate, column: FateColumn) -> Metric {
 }
 
 pub(crate) fn has_crowd(variants: &[Variant]) -> bool {
-    all_runs(variants).any(|row| row.fans.is_some())
+    all_runs(variants).any(|row| row.crowd.is_some())
 }
 
 /// Whether the variants are to be told apart by their outages. Neither a strategy nor the place of the leader decides how long one lasts.

@@ -13,6 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_history::names::{FaultKind, StrategyName};
+use ticketcd_history::run_info::{CrowdInfo, Profile};
 use ticketcd_judge::explain::Explain;
 
 use crate::deciding::objectives::ObjectiveResult;
@@ -24,6 +25,7 @@ use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::settling::SteadyState;
 use crate::measuring::statistics::LoadModel;
+use crate::measuring::windows::FaultResult;
 use crate::numbers::count;
 
 /// The file of a matrix for programs.
@@ -129,9 +131,18 @@ pub struct MatrixRow {
     /// Whether it was a staged sale, which has no latencies, and no rates among its `figures`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_staged: bool,
-    /// The size of the crowd, if the load was a crowd of fans.
+    /// The crowd, if the load was a crowd of fans.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fans: Option<u32>,
+    pub crowd: Option<CrowdInfo>,
+    /// The tickets that were on sale. None without a sale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stock: Option<u64>,
+    /// The faults that the crowd met, in their order. Empty without a crowd.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub crowd_faults: Vec<CrowdFault>,
+    /// How the ticketcd that sent the load was built, if that was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tool_profile: Option<Profile>,
     /// The bound of the metrics that end in `waited_over_bound`, in milliseconds. None without a sale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_bound_ms: Option<f64>,
@@ -226,6 +237,27 @@ pub struct MatrixRow {
     pub processors: u64,
     /// The run's directory, relative to the matrix's.
     pub directory: String,
+}
+
+/// A fault in a sale to fans.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct CrowdFault {
+    /// Its kind and its target, such as `kill leader`.
+    pub name: String,
+    /// The tickets that had been sold when it began.
+    pub tickets_sold: Option<u64>,
+    /// The time until ticketcd undid it, without the recovery.
+    pub seconds: Option<f64>,
+}
+
+impl CrowdFault {
+    /// None if the fault never began.
+    fn of(fault: &FaultResult) -> Option<Self> {
+        let start = fault.start_seconds?;
+        let seconds = fault.end_seconds.zip(fault.recovered_after_seconds).map(|(end, recovery)| end - recovery - start);
+        let name = format!("{} {}", fault.kind.as_str().replace('_', " "), fault.target);
+        Some(Self { name: name.trim_end().to_owned(), tickets_sold: fault.tickets_sold, seconds })
+    }
 }
 
 impl MatrixResult {
@@ -349,7 +381,10 @@ impl MatrixRow {
             stopped_early: result.was_cut_short(),
             was_slowed: result.was_slowed(),
             is_staged: result.is_staged,
-            fans: result.crowd.map(|crowd| crowd.fans),
+            crowd: result.crowd,
+            stock: result.tickets.as_ref().map(|tickets| tickets.stock),
+            crowd_faults: result.faults.iter().filter(|_| result.crowd.is_some()).filter_map(CrowdFault::of).collect(),
+            tool_profile: result.tool_profile,
             wait_bound_ms: result.fates.as_ref().map(|fates| fates.wait_bound_ms),
             objectives: result.objectives.clone(),
             operations: result.load.achieved,

@@ -49,7 +49,7 @@ pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askam
 /// A row for each run, under its name.
 pub(crate) fn run_table<'a>(runs: impl Iterator<Item = (&'a str, &'a MatrixRow)> + Clone) -> Table {
     let is_sale = runs.clone().any(|(_, row)| row.buyers_tried > 0);
-    if runs.clone().any(|(_, row)| row.fans.is_some()) {
+    if runs.clone().any(|(_, row)| row.crowd.is_some()) {
         return table_of_crowds(runs);
     }
     let figures = if is_sale { &["#orders sold", "#buyers served", "#most to one buyer"][..] } else { &["#throughput"] };
@@ -70,7 +70,10 @@ fn table_of_crowds<'a>(runs: impl Iterator<Item = (&'a str, &'a MatrixRow)>) -> 
     let mut table = Table::new(&headings).named("many variants");
     for (name, row) in runs {
         let counts = fates.map(|fate| row.figure(Metric::Fates(FateMetric::Cell(Demand::Fans, fate, FateColumn::Count))));
-        let figures = [row.fans.map(f64::from)].into_iter().chain(counts).map(|figure| figure.map_or_else(|| "-".to_owned(), whole));
+        let figures = [row.crowd.map(|crowd| f64::from(crowd.fans))]
+            .into_iter()
+            .chain(counts)
+            .map(|figure| figure.map_or_else(|| "-".to_owned(), whole));
         table.row(row.verdict.tone().class, link(row), names(name, row).into_iter().chain(figures));
     }
     table
@@ -108,6 +111,7 @@ pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
     let of_others = if tags.any(|tag| !of_purchases.as_flattened().contains(tag)) { &OF_ALL[..] } else { &[] };
     // Long runs have longer intervals, and all runs are drawn in the longest.
     let each = lines.iter().flat_map(|(_, runs)| runs).map(|(run, _)| run.interval_seconds).max().unwrap_or(1);
+    let has_refusals = lines.iter().flat_map(|(_, runs)| runs).any(|(run, _)| run.leaves_out_refusals);
     let chart = |(id, title, unit, values): &Curve| {
         let line = |((name, runs), class): (&Mean<'_>, &'static str)| {
             let timed = runs.iter().filter(|(run, _)| run.has_timings);
@@ -117,7 +121,8 @@ pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
         };
         let lines: Vec<Line> = lines.iter().zip(CLASSES).map(line).collect();
         let has_values = lines.iter().flat_map(|line| &line.values).any(Option::is_some);
-        has_values.then(|| Chart::over_time(id, title, unit, Intervals::lasting(each as f64, 0.0), lines, Vec::new()))
+        let title = format!("{title}{}", if has_refusals && !unit.is_empty() { ", without sold-out responses" } else { "" });
+        has_values.then(|| Chart::over_time(id, &title, unit, Intervals::lasting(each as f64, 0.0), lines, Vec::new()))
     };
     let is_sale = lines.iter().flat_map(|(_, runs)| runs).any(|(run, _)| run.intervals.iter().any(|second| second.sold > 0));
     let of_load = if is_sale { &OF_PURCHASES[..] } else { &OF_BENCHMARKS[..] };

@@ -108,7 +108,14 @@ fn latency(facts: Facts<'_>, time: TimeAxis) -> Chart {
         line("p50", "latency", Statistic::P50, |second| second.response_p50_ms),
         line("p99", "latency dashed", Statistic::P99, |second| second.response_p99_ms),
     ];
-    Chart::latency_over_time("latency", "Latency by start time (log scale)", time.intervals(&facts.series()), lines, faults::bands(facts))
+    let scope = if facts.series().leaves_out_refusals { ", without sold-out responses" } else { "" };
+    Chart::latency_over_time(
+        "latency",
+        &format!("Latency by start time{scope} (log scale)"),
+        time.intervals(&facts.series()),
+        lines,
+        faults::bands(facts),
+    )
 }
 
 fn class_and_name(role: Role) -> (&'static str, &'static str) {

@@ -24,7 +24,7 @@ use crate::writing::export::write_orders;
 const PATIENCE: Nanos = 5_000 * MS;
 
 fn crowd(fans: u32) -> Option<CrowdInfo> {
-    Some(CrowdInfo { fans, over_nanos: 10_000 * MS, patience_nanos: PATIENCE })
+    Some(CrowdInfo { fans, over_nanos: 10_000 * MS, patience_nanos: PATIENCE, timeout_nanos: 3_000 * MS })
 }
 
 fn shop(stock: i64) -> Simulation {

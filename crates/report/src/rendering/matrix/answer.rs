@@ -6,7 +6,7 @@ use ticketcd_base::settings::metric::Metric;
 use ticketcd_history::names::StrategyName;
 
 use super::columns::title;
-use super::cost_text::cost_to_fans;
+use super::cost_text::{circumstances, cost_to_fans};
 use super::distance_text::costs;
 use super::leader_text::{one_sided, unequal_leaders};
 use crate::deciding::matrix::MatrixRow;
@@ -111,6 +111,9 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Op
         false if is_clear => GOOD,
         false => DOUBTFUL,
     };
+    // The headline's figures mean little without the sale that they come from.
+    let after_headline = sentences.len().min(1);
+    sentences.splice(after_headline..after_headline, circumstances(variants));
     Answer { sentences: [sentences, doubts, one_sided(variants), Vec::from_iter(shop_processes(variants))].concat(), tone, ranking }
 }
 
@@ -172,9 +175,9 @@ fn next_step(Ranking { runs, runs_needed, leaders, .. }: &Ranking) -> Option<Str
 
 /// Turning clients away is a cheap way to look fast.
 fn unserved(winner: &Variant) -> Option<String> {
-    if let Some(crowd) = winner.measured().find_map(|row| row.fans) {
+    if let Some(crowd) = winner.measured().find_map(|row| row.crowd) {
         let gave_up = winner.median(of_fans(Fate::GaveUp, FateColumn::Count))?;
-        let is_many = gave_up.value > UNSERVED_SHARE * f64::from(crowd);
+        let is_many = gave_up.value > UNSERVED_SHARE * f64::from(crowd.fans);
         return is_many.then(|| format!("Even with {}, {} fans gave up.", winner.name(), gave_up.with_unit()));
     }
     let shares = [

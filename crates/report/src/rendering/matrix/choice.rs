@@ -7,7 +7,7 @@ use ticketcd_base::terminal::Screen;
 
 use super::answer::{Answer, answer};
 use super::columns::{FSYNC, metrics, needs_steady_state};
-use super::link;
+use super::{cost_text, link};
 use crate::deciding::matrix::ranking::Tested;
 use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
@@ -68,7 +68,7 @@ impl<'a> Choice<'a> {
         let mut medians = self.main.iter().copied().map(Column::Median);
         let range = self.main.first().copied().filter(|_| is_repeated).map(Column::Range);
         // What a fault costs a crowd does not depend on the bottleneck between the faults.
-        let is_about_cost = all_runs(self.variants).any(|row| row.fans.is_some() && !row.faults.is_empty());
+        let is_about_cost = all_runs(self.variants).any(|row| row.crowd.is_some() && !row.faults.is_empty());
         let limit = self.variants.iter().find_map(bottleneck).filter(|_| !is_about_cost).map(|_| Column::Bottleneck);
         let main = [Some(Column::Verdict), medians.next(), range].into_iter().flatten().chain(medians).chain(limit).collect_vec();
         let answer = self.sentences.split_first().map(|(first, rest)| Block::Answer {
@@ -161,6 +161,7 @@ impl<'a> Choice<'a> {
         let rejected = list(self.variants.iter().filter_map(rejected), "and");
         let shows_latency = shown.iter().any(|metric| matches!(metric, Metric::Latency { .. }));
         notes.extend((shows_latency && !rejected.is_empty()).then(|| format!("The latencies leave out {rejected}.")));
+        notes.extend(cost_text::caveats(self.variants));
         let caveats = all_runs(self.variants).filter_map(|row| row.stall_caveat.as_deref());
         notes.extend(caveats.unique().map(|caveat| format!("{}.", capitalized(caveat))));
         notes

@@ -100,8 +100,8 @@ pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
             Metric::Fates(FateMetric::ChargedAfterLeaving),
         ];
         main.extend(harms.into_iter().filter_map(|harm| above(harm, 0.0)));
-        main.push(of_fans(Fate::GotTickets, FateColumn::P99));
-        more.extend([of_fans(Fate::GotTickets, FateColumn::P50), of_fans(Fate::SoldOut, FateColumn::P99), Metric::PurchasesPerSecond]);
+        main.extend([Fate::GotTickets, Fate::SoldOut].map(|fate| of_fans(fate, FateColumn::P99)));
+        more.extend([Fate::GotTickets, Fate::SoldOut].map(|fate| of_fans(fate, FateColumn::P50)));
         more.extend(above(Metric::AttemptsPerSuccess, 1.0));
     } else if main != [Metric::Capacity] {
         // A search goes through one rate after the other, so the figures of its whole load say nothing.

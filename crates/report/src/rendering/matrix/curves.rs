@@ -11,7 +11,7 @@ use crate::deciding::matrix::variants::{Variant, variants};
 use crate::deciding::matrix::{MatrixResult, VariedSetting};
 use crate::numbers::{MIB, list};
 use crate::rendering::html::{CLASSES, Chart, Line, Point};
-use crate::table::capitalized;
+use crate::table::as_title;
 
 /// A chart for each figure of the table.
 pub(crate) struct Curves {
@@ -62,7 +62,7 @@ pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
             Line::through(name, class, &points.iter().map(|(_, text)| point(at(text)?)).collect_vec())
         };
         let lines = names.iter().zip(CLASSES).map(line).collect();
-        Chart::over_values(&format!("curve-{number}"), &capitalized(&first.title(metric)), unit, &points, lines)
+        Chart::over_values(&format!("curve-{number}"), &as_title(&first.title(metric)), unit, &points, lines)
     };
     let mut notes = Vec::new();
     let words: Vec<&str> = values(axis).filter(|text| number(axis, text).is_none()).collect();

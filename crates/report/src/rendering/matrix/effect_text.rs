@@ -77,7 +77,7 @@ impl<'a> Effect<'a> {
     fn place(&self, outcome: &Outcome, all: &[Outcome], sample: &Variant) -> String {
         let keys = list(self.others.iter().map(|other| key_of(other, sample)), "and");
         if all.len() == 1 && self.is_complete {
-            return format!("with every value of {keys}");
+            return format!("with {} value of {keys}", if outcome.leaders.is_empty() { "any" } else { "every" });
         }
         let values = |factor: &Factor, outcome: &Outcome| {
             outcome.rankings.iter().map(|ranking| value_of(factor, &ranking.leaders[0])).unique().collect_vec()

@@ -1,3 +1,4 @@
+use ticketcd_history::run_info::CrowdInfo;
 use ticketcd_history::run_info::RunInfo;
 
 use super::*;
@@ -392,7 +393,20 @@ fn crowds() -> MatrixResult {
         [("3-1s", 590.0, 1_400.0, 9.0), ("3-500ms", 320.0, 600.0, 9.0), ("5-1s", 610.0, 1_300.0, 3.0), ("5-500ms", 310.0, 650.0, 3.0)]
     {
         let figures = [("fans.waited_over_bound", waited), ("outage.write.max", outage), ("fans.got_tickets.p99", p99)];
-        matrix.add(MatrixRow { faults: ["kill".into()].into(), fans: Some(5_000), wait_bound_ms: Some(2_000.0), ..run(variant, &figures) });
+        matrix.add(MatrixRow {
+            faults: ["kill".into()].into(),
+            crowd: Some(CrowdInfo {
+                fans: 5_000,
+                over_nanos: 10_000_000_000,
+                patience_nanos: 10_000_000_000,
+                timeout_nanos: 3_000_000_000,
+            }),
+            stock: Some(2_000),
+            crowd_faults: vec![CrowdFault { name: "kill leader".to_owned(), tickets_sold: Some(1_002), seconds: Some(1.02) }],
+            wait_bound_ms: Some(2_000.0),
+            shop_processes: Some(1),
+            ..run(variant, &figures)
+        });
     }
     matrix
 }
@@ -403,11 +417,29 @@ fn a_matrix_of_crowds_leads_with_what_the_faults_cost() {
     assert!(text.starts_with("310 to 610 of 5,000 fans waited over 2 s, and the write outage lasted 600 ms to 1.4 s."), "{text}");
     for finding in [
         "`election_timeout=500ms` had the fewest fans waiting over 2 s with every value of `members`",
-        "cannot tell 3 members and 5 members apart in fans waiting over 2 s",
+        "cannot tell 3 members and 5 members apart in fans waiting over 2 s with any value of `election_timeout`",
+        "In each run, 5,000 fans came within 10 s for 2,000 tickets. The fault was `kill leader` with 50% sold (undone after 1.0 s).",
+        "The checks found no oversold ticket and no lost order.",
+        "waits for the timeout of 3 s",
         "`election_timeout=500ms` had the lowest write outage",
     ] {
         assert!(text.contains(finding), "{finding:?} is not in: {text}");
     }
+}
+
+#[test]
+fn the_cost_of_a_fault_includes_the_worst_run_and_a_violation_is_not_called_clean() {
+    let mut matrix = crowds();
+    for waited in [580.0, 900.0] {
+        let mut row = matrix.rows[0].clone();
+        row.figures.insert("fans.waited_over_bound".to_owned(), waited);
+        matrix.add(row);
+    }
+    let text = render(&matrix, Screen::none());
+    assert!(text.starts_with("310 to 900 of 5,000 fans"), "{text}");
+
+    matrix.rows[1].has_violation = true;
+    assert!(!words(&render(&matrix, Screen::none())).join(" ").contains("no oversold ticket"));
 }
 
 #[test]
