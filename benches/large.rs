@@ -36,9 +36,9 @@ const UNTIL_ENOUGH: &str = "--set load.operations_min=SIZE --duration 100ms --se
 
 /// Ten fans come for each ticket. The size is the number of tickets.
 const CROWD: &str = "sale --tickets SIZE --fans SIZE0";
-/// At their full sizes, both crowds arrive at 5,000 fans per second.
-const TENTH_PACE: &str = "--over 20s";
-const PACE: &str = "--over 200s";
+/// At their full sizes, both crowds arrive at 2,000 fans per second, which two cores can serve.
+const TENTH_PACE: &str = "--over 50s";
+const PACE: &str = "--over 500s";
 /// They are patient, so that all of them wait together while the leader is replaced.
 const AT_ONCE: &str = "sale --tickets SIZE --fans SIZE --over 0s --set load.fans.patience=2m --set load.timeout=60s";
 const KILL_LEADER: &str = r#"--set fault=[{when.event.sold="10%",inject.kill.target="leader"}]"#;
