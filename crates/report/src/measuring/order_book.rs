@@ -281,6 +281,7 @@ impl Orders {
 
 /// The whole orders, by buyer and then in the order in which that buyer placed them.
 fn joined(parts: &mut Sorter<Order>, statistics: &Statistics) -> impl Iterator<Item = Order> {
+    #[allow(clippy::result_large_err, reason = "`coalesce` returns both orders as an `Err`")]
     let join = |(key, order): (i64, Order), (next_key, part): (i64, Order)| {
         if key == next_key { Ok((key, order.merge(part))) } else { Err(((key, order), (next_key, part))) }
     };

@@ -58,7 +58,7 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
     let tuned = tuned.map(|(settings, variants)| {
         format!("settings of {}: {}", variants.iter().map(|variant| &variant.variant).join(", "), settings.join(", "))
     });
-    let notes = Block::Notes(choice.notes().into_iter().chain(tuned).chain(not_run).collect());
+    let notes = Block::Notes(choice.notes().into_iter().chain(cost_text::slow_build(&variants)).chain(tuned).chain(not_run).collect());
     choice.blocks(format, screen).into_iter().chain([notes]).collect()
 }
 

@@ -246,14 +246,14 @@ pub struct CrowdFault {
     pub name: String,
     /// The tickets that had been sold when it began.
     pub tickets_sold: Option<u64>,
-    /// The time until ticketcd undid it, without the recovery.
+    /// How long it lasted, without the recovery.
     pub seconds: Option<f64>,
 }
 
 impl CrowdFault {
-    /// None if the fault never began.
+    /// None if the fault never began, or tested nothing.
     fn of(fault: &FaultResult) -> Option<Self> {
-        let start = fault.start_seconds?;
+        let start = fault.start_seconds.filter(|_| fault.untested.is_none())?;
         let seconds = fault.end_seconds.zip(fault.recovered_after_seconds).map(|(end, recovery)| end - recovery - start);
         let name = format!("{} {}", fault.kind.as_str().replace('_', " "), fault.target);
         Some(Self { name: name.trim_end().to_owned(), tickets_sold: fault.tickets_sold, seconds })

@@ -51,7 +51,7 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Op
             sentences.push(format!("Only {} passed the checks.", list(passed.map(Variant::name), "and")));
         }
         _ if rankings.is_empty() => sentences.push("The runs have no figure by which the variants can be ranked.".to_owned()),
-        _ if named.is_none() => sentences.extend(cost_to_fans(&ranked)),
+        _ if named.is_none() => sentences.extend(cost_to_fans(variants)),
         _ => {}
     }
     // The fans' waits also depend on their timeouts, so the outage is given as etcd's part of the cost.

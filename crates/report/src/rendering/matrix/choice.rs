@@ -161,7 +161,7 @@ impl<'a> Choice<'a> {
         let rejected = list(self.variants.iter().filter_map(rejected), "and");
         let shows_latency = shown.iter().any(|metric| matches!(metric, Metric::Latency { .. }));
         notes.extend((shows_latency && !rejected.is_empty()).then(|| format!("The latencies leave out {rejected}.")));
-        notes.extend(cost_text::caveats(self.variants));
+        notes.extend(cost_text::request_timeout(self.variants));
         let caveats = all_runs(self.variants).filter_map(|row| row.stall_caveat.as_deref());
         notes.extend(caveats.unique().map(|caveat| format!("{}.", capitalized(caveat))));
         notes

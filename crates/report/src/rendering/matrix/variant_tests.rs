@@ -418,9 +418,10 @@ fn a_matrix_of_crowds_leads_with_what_the_faults_cost() {
     for finding in [
         "`election_timeout=500ms` had the fewest fans waiting over 2 s with every value of `members`",
         "cannot tell 3 members and 5 members apart in fans waiting over 2 s with any value of `election_timeout`",
-        "In each run, 5,000 fans came within 10 s for 2,000 tickets. The fault was `kill leader` with 50% sold (undone after 1.0 s).",
+        "Each run offered 2,000 tickets to 5,000 fans, who were to come within 10 s.",
+        "The fault was `kill leader` for 1.0 s, with 50% sold.",
         "The checks found no oversold ticket and no lost order.",
-        "waits for the timeout of 3 s",
+        "the whole timeout of 3 s",
         "`election_timeout=500ms` had the lowest write outage",
     ] {
         assert!(text.contains(finding), "{finding:?} is not in: {text}");
@@ -437,6 +438,10 @@ fn the_cost_of_a_fault_includes_the_worst_run_and_a_violation_is_not_called_clea
     }
     let text = render(&matrix, Screen::none());
     assert!(text.starts_with("310 to 900 of 5,000 fans"), "{text}");
+
+    matrix.rows[2].lower_bounds.insert("outage.write.max".to_owned());
+    let text = words(&render(&matrix, Screen::none())).join(" ");
+    assert!(text.contains("the write outage lasted 600 ms to at least 1.4 s"), "{text}");
 
     matrix.rows[1].has_violation = true;
     assert!(!words(&render(&matrix, Screen::none())).join(" ").contains("no oversold ticket"));
