@@ -207,7 +207,7 @@ bench-compare: build
 # reports/hot-ticket, in about 18 minutes after the build, on an idle machine. It needs Python with pip, which installs matplotlib.
 # PART=distance measures only the distance between members again.
 study: target/dist/ticketcd
-	python3 -m pip install --quiet --upgrade --target target/study/python 'matplotlib==3.10.*'
+	python3 -m pip install --quiet --upgrade --target target/study/python 'matplotlib==3.11.*'
 	rm -rf target/study/runs
 	PYTHONPATH=target/study/python python3 reports/hot-ticket/study.py $< target/study/runs $(PART)
 

@@ -10,7 +10,7 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     # A binary needs the glibc that it was linked with, or a newer one. Debian 11 has 2.31.
-    container: rust:1.95-bullseye
+    container: rust:1.100-bullseye
     steps:
       - uses: actions/checkout@93cb6efe18208431cddfb8368fd83d5badbf9bfd # v5.0.1
       # The archives take their dates from the commit, and git distrusts a checkout that belongs to the user outside the container.

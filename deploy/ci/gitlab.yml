@@ -9,7 +9,7 @@
 #       TICKETCD_REPOSITORY: https://gitlab-ci-token:$CI_JOB_TOKEN@gitlab.example.com/GROUP/ticketcd.git
 #       TICKETCD_ETCD: bin/etcd
 .ticketcd:
-  image: rust:1.95
+  image: rust:1.100
   variables:
     # Where ticketcd is cloned from, and which branch or tag. This project, unless another one is named.
     TICKETCD_REPOSITORY: $CI_REPOSITORY_URL

@@ -82,7 +82,7 @@ pub(super) fn compacts(scenario: &Scenario) -> bool {
 
 /// Whether a fault is due before one before it is healed.
 fn overlap(faults: &[PlannedFault]) -> bool {
-    faults.iter().tuple_combinations().any(|(earlier, later)| earlier.heal_due() > later.due)
+    faults.iter().array_combinations().any(|[earlier, later]| earlier.heal_due() > later.due)
 }
 
 /// The operations of a load with their shares in percent, the largest first. A share below one percent is named as one.

@@ -23,7 +23,7 @@ pub(super) type CoveragePoints = BTreeSet<CoveragePoint>;
 type Pair = (CoveragePoint, CoveragePoint);
 
 pub(super) fn pairs(coverage_points: &CoveragePoints) -> impl Iterator<Item = Pair> {
-    coverage_points.iter().copied().tuple_combinations()
+    coverage_points.iter().copied().array_combinations().map(<[_; 2]>::into)
 }
 
 /// What the runs of a hunt have tried and reached.

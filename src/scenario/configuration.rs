@@ -98,13 +98,13 @@ impl Configurator {
     /// Gives a scenario its configuration, and returns that. Flags that the scenario already has take precedence.
     pub fn configure(&mut self, scenario: &mut Scenario, is_first_pass: bool, random: &mut impl Rng) -> Vec<Setting> {
         let choices = self.choices(scenario, is_first_pass);
-        for (values, others) in choices.iter().tuple_combinations() {
+        for [values, others] in choices.iter().array_combinations() {
             let combined = values.iter().cartesian_product(others).filter(|(one, other)| !conflict(one, other));
             self.possible.extend(combined.map(pair));
         }
 
         let sample = || choices.iter().filter_map(|values| values.choose(random).cloned()).collect_vec();
-        let is_valid = |chosen: &Vec<Choice>| !chosen.iter().tuple_combinations().any(|(one, other)| conflict(one, other));
+        let is_valid = |chosen: &Vec<Choice>| !chosen.iter().array_combinations().any(|[one, other]| conflict(one, other));
         let price = if is_first_pass { PRICE_OF_SLOW_SETTING } else { 0 };
         let merit = |chosen: &Vec<Choice>| {
             let new_pairs = pairs(chosen).filter(|pair| !self.covered.contains(pair)).count();
@@ -181,7 +181,7 @@ fn pair((one, other): (&Choice, &Choice)) -> (Choice, Choice) {
 }
 
 fn pairs(chosen: &[Choice]) -> impl Iterator<Item = (Choice, Choice)> {
-    chosen.iter().tuple_combinations().map(pair)
+    chosen.iter().array_combinations().map(|[one, other]| pair((one, other)))
 }
 
 /// Whether etcd cannot have both settings.

@@ -291,12 +291,12 @@ fn the_gitlab_job_runs_in_another_project() {
         ("TICKETCD_OUT", "out"),
         ("TICKETCD_ETCD", "bin/etcd"),
         // The image sets it.
-        ("RUST_VERSION", "1.95.7"),
+        ("RUST_VERSION", "1.100.7"),
     ];
     let output = job.shell(&script.join("\n"), &variables);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert!(job.at("out/junit.xml").exists());
-    assert!(fs::read_to_string(job.at("builds")).unwrap().starts_with("toolchain 1.95.7: "), "rustup has nothing to download");
+    assert!(fs::read_to_string(job.at("builds")).unwrap().starts_with("toolchain 1.100.7: "), "rustup has nothing to download");
     // With the tool in the cache, the next job builds nothing.
     fs::remove_dir_all(job.at("out")).unwrap();
     let again = job.shell(&script.join("\n"), &variables);

@@ -77,7 +77,7 @@ impl Allowance {
     /// Takes one operation from the allowance. Returns false if none is left.
     fn take(&mut self) -> bool {
         let Some(left) = &self.shared else { return true };
-        std::mem::take(&mut self.has_own) || left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+        std::mem::take(&mut self.has_own) || left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 }
 

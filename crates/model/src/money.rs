@@ -102,7 +102,7 @@ mod tests {
         for text in ["0.00", "0.07", "49.90", "100.00", "90071992547409.93", "-3.05"] {
             let cents: Cents = serde_json::from_str(text).unwrap();
             assert_eq!(serde_json::to_string(&cents).unwrap(), text);
-            assert_eq!(postcard::from_bytes::<Cents>(&postcard::to_stdvec(&cents).unwrap()).unwrap(), cents);
+            assert_eq!(postcard::from_bytes::<Cents>(&postcard::to_vec(&cents).unwrap()).unwrap(), cents);
         }
     }
 

@@ -4,9 +4,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use ticketcd_client::etcd::ring_provider;
 use ticketcd_wire::transport::Stream;
 use tokio::io::AsyncBufReadExt as _;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
@@ -37,7 +37,7 @@ impl Tls {
     }
 
     fn read(files: &TlsFiles<'_>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(ring_provider());
         let mut trusted = RootCertStore::empty();
         trusted.add(CertificateDer::from_pem_file(files.authority)?)?;
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(trusted.clone()), Arc::clone(&provider)).build()?;

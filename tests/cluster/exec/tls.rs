@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use ticketcd_client::etcd::ring_provider;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
@@ -38,7 +38,7 @@ async fn a_grpc_client_may_offer_http_1_as_well() {
     let certificate = |file| CertificateDer::from_pem_file(run.path(file)).unwrap();
     let mut trusted = RootCertStore::empty();
     trusted.add(certificate("ca.pem")).unwrap();
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider())).with_safe_default_protocol_versions().unwrap();
+    let builder = ClientConfig::builder_with_provider(Arc::new(ring_provider())).with_safe_default_protocol_versions().unwrap();
     let key = PrivateKeyDer::from_pem_file(run.path("key.pem")).unwrap();
     let mut config = builder.with_root_certificates(trusted).with_client_auth_cert(vec![certificate("client.pem")], key).unwrap();
     config.alpn_protocols = vec![b"http/1.1".to_vec(), b"h2".to_vec()];

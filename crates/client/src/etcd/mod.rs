@@ -52,7 +52,7 @@ pub use endpoint::{Endpoint, EndpointError, Security};
 pub use errors::CallError;
 pub use fit::InvalidResponse;
 pub use recording_client::RecordingClient;
-pub use tls::{CertificateFault, CredentialError};
+pub use tls::{CertificateFault, CredentialError, ring_provider};
 pub use watch::{Watch, WatchRange, uses_requested_watch_id};
 pub use watches::Watches;
 

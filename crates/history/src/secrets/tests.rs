@@ -27,7 +27,7 @@ fn masked_in_order(secrets: &[&str], keys: &[String]) -> Vec<Vec<u8>> {
     // Each key comes twice, because it must get the same mask whatever came in between.
     let all = keys.iter().chain(keys).map(String::as_bytes);
     let masked = all.clone().map(|key| mask.mask(&known.all, key).unwrap_or(key.to_vec())).collect_vec();
-    for ((one, masked_one), (other, masked_other)) in all.zip(&masked).collect_vec().into_iter().tuple_combinations() {
+    for [(one, masked_one), (other, masked_other)] in all.zip(&masked).collect_vec().into_iter().array_combinations() {
         assert_eq!(one.cmp(other), masked_one.cmp(masked_other), "{:?}", [one, other, masked_one, masked_other].map(Blob::from));
     }
     masked

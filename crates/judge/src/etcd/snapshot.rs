@@ -62,7 +62,7 @@ impl PackedPage {
             before = name;
         }
         // Numbers and bytes always have an encoding.
-        Self(postcard::to_stdvec(&packed).unwrap_or_default().into())
+        Self(postcard::to_vec(&packed).unwrap_or_default().into())
     }
 
     fn keys(&self) -> VecDeque<KeyState> {

@@ -28,7 +28,7 @@ impl Setting {
 
 /// Every pair of these settings, each pair in a fixed order.
 fn pairs(settings: &[Setting]) -> impl Iterator<Item = (Setting, Setting)> {
-    settings.iter().tuple_combinations().map(|(one, other): (&Setting, &Setting)| (one.min(other).clone(), one.max(other).clone()))
+    settings.iter().array_combinations().map(|[one, other]| (one.min(other).clone(), one.max(other).clone()))
 }
 
 /// The configurations of a suite.

@@ -33,7 +33,7 @@ pub(crate) trait Record: Clone + Serialize + DeserializeOwned {
     fn span(&self) -> (Nanos, Nanos);
 
     fn encode(records: &[Self]) -> io::Result<Vec<u8>> {
-        postcard::to_stdvec(records).map_err(io::Error::other)
+        postcard::to_vec(records).map_err(io::Error::other)
     }
 
     fn decode(bytes: &[u8]) -> io::Result<Vec<Self>> {

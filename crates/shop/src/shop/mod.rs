@@ -133,7 +133,7 @@ impl Order {
             Some("it asks for nothing")
         } else if self.items.iter().any(|(_, quantity)| *quantity <= 0) {
             Some("it asks for a quantity below one")
-        } else if self.items.iter().tuple_combinations().any(|((kind, _), (other, _))| kind == other) {
+        } else if self.items.iter().array_combinations().any(|[(kind, _), (other, _)]| kind == other) {
             Some("it names a ticket type twice")
         } else {
             None

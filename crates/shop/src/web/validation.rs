@@ -93,7 +93,7 @@ impl Api {
         for (key, _, rules) in buy.rules() {
             check_rules(&format!("shop.buy.{key}"), rules)?;
         }
-        for ((first, _, earlier), (key, _, rules)) in buy.rules().into_iter().tuple_combinations() {
+        for [(first, _, earlier), (key, _, rules)] in buy.rules().into_iter().array_combinations() {
             let help = "add a header or a JSON field that tells them apart. A response that can mean any refusal belongs only in `refused`";
             require(
                 !rules.iter().any(|rule| earlier.contains(rule)),

@@ -17,6 +17,7 @@ use std::time::{Duration, SystemTime};
 use backon::{BlockingRetryable as _, ExponentialBuilder};
 use httpdate::parse_http_date;
 use ticketcd_base::terminal::note;
+use ticketcd_client::etcd::ring_provider;
 use tokio_rustls::rustls::{self, CertificateError};
 use tokio_util::sync::CancellationToken;
 use ureq::http::header::{CONTENT_RANGE, DATE, LOCATION, RANGE, RETRY_AFTER};
@@ -74,7 +75,7 @@ impl Server {
         check_encryption(&url)?;
         let (roots, unread_roots) = roots();
         let config = Agent::config_builder()
-            .tls_config(TlsConfig::builder().root_certs(roots).build())
+            .tls_config(TlsConfig::builder().unversioned_rustls_crypto_provider(Arc::new(ring_provider())).root_certs(roots).build())
             // A redirect must not drop the encryption.
             .https_only(url.scheme_str() == Some("https"))
             .max_redirects(0)

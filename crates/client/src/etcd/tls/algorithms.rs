@@ -16,9 +16,15 @@ use tokio_rustls::rustls::{Error, SignatureAlgorithm, SignatureScheme};
 /// The sizes of RSA keys that `ring` verifies signatures of. Go begins at 1024 bits.
 pub(super) const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 
+/// The cryptography of all TLS in ticketcd.
+#[expect(deprecated, reason = "only AWS-LC has post-quantum algorithms, and compiling it would delay every user's first run")]
+pub fn ring_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// `ring`, and what it lacks.
 pub(super) fn provider() -> CryptoProvider {
-    CryptoProvider { signature_verification_algorithms: *ALGORITHMS, ..ring::default_provider() }
+    CryptoProvider { signature_verification_algorithms: *ALGORITHMS, ..ring_provider() }
 }
 
 /// Verifies the signature of a hash with a public key.
@@ -35,7 +41,7 @@ static ADDED: [(SignatureScheme, &[Algorithm]); 3] = [
 ];
 
 pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-    let ring = ring::default_provider().signature_verification_algorithms;
+    let ring = ring_provider().signature_verification_algorithms;
     let added = |scheme| ADDED.iter().filter(move |added| added.0 == scheme).flat_map(|added| added.1.iter().copied());
     let mut mapping: Vec<(SignatureScheme, &'static [Algorithm])> = Vec::new();
     for (scheme, algorithms) in ring.mapping {

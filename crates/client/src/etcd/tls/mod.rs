@@ -25,6 +25,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{ClientConfig, SignatureScheme};
 
+pub use self::algorithms::ring_provider;
 use self::certificate::Certificate;
 use self::chain::Trusted;
 pub use self::fault::CertificateFault;

@@ -156,11 +156,10 @@ impl RecentEvents {
         }
         self.buffer.clear();
         // An event that cannot be encoded could not have been recorded.
-        let Ok(bytes) = postcard::to_extend(events, std::mem::take(&mut self.buffer)) else { return };
-        if let Some(replaced) = self.encoded.insert(revision, self.budget.keep(&Blob::from(&bytes))) {
+        let Ok(()) = postcard::to_extend(events, &mut self.buffer) else { return };
+        if let Some(replaced) = self.encoded.insert(revision, self.budget.keep(&Blob::from(&self.buffer))) {
             self.budget.release(&replaced);
         }
-        self.buffer = bytes;
     }
 
     fn get(&self, revision: Revision) -> Option<Vec<WatchEvent>> {

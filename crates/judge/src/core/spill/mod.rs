@@ -29,7 +29,7 @@ pub(crate) struct Chunk<T>(Block, PhantomData<T>);
 
 impl<T: Serialize + DeserializeOwned> Chunk<T> {
     pub(crate) fn new(items: &[T]) -> Self {
-        Self(Block::new(&postcard::to_stdvec(items).expect("plain data can be encoded")), PhantomData)
+        Self(Block::new(&postcard::to_vec(items).expect("plain data can be encoded")), PhantomData)
     }
 
     pub(crate) fn read(&self) -> Vec<T> {

@@ -116,6 +116,8 @@ fn libraries(output: &str) -> Vec<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use testcontainers::core::ImageSelection;
+
     use testcontainers::Image as _;
 
     use super::*;
@@ -130,8 +132,8 @@ mod tests {
 
     #[test]
     fn a_reference_is_a_name_and_a_tag() {
-        let parts = |reference: &str| (named(reference).name().to_owned(), named(reference).tag().to_owned());
-        assert_eq!(parts("etcd:v3.5.30"), ("etcd".to_owned(), "v3.5.30".to_owned()));
-        assert_eq!(parts("here:5000/etcd"), ("here:5000/etcd".to_owned(), "latest".to_owned()));
+        let parts = |reference: &str| (named(reference).name().to_owned(), named(reference).image_selection());
+        assert_eq!(parts("etcd:v3.5.30"), ("etcd".to_owned(), ImageSelection::from_tag("v3.5.30")));
+        assert_eq!(parts("here:5000/etcd"), ("here:5000/etcd".to_owned(), ImageSelection::from_tag("latest")));
     }
 }

@@ -9,11 +9,12 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags, Owner,
-    RenameFlags, ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, Mode, OpenFlags, Owner,
+    RenameFlags, ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyWrite, Request, SecurityContext, SetAttr,
+    WriteFlags,
 };
 use parking_lot::Mutex;
 
@@ -306,44 +307,48 @@ impl Filesystem for Files {
         response_attributes(reply, self.attributes_of(file));
     }
 
-    fn setattr(
-        &self,
-        _: &Request,
-        file: INodeNo,
-        mode: Option<u32>,
-        _uid: Option<u32>,
-        _gid: Option<u32>,
-        size: Option<u64>,
-        _atime: Option<TimeOrNow>,
-        _mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
-        handle: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<BsdFileFlags>,
-        _kill_suid_gid: bool,
-        reply: ReplyAttr,
-    ) {
+    fn setattr(&self, _: &Request, file: INodeNo, changes: SetAttr, handle: Option<FileHandle>, _: bool, reply: ReplyAttr) {
         let set = || {
-            if let Some(length) = size {
+            if let Some(length) = changes.size {
                 self.set_length(file, handle, length)?;
             }
-            if let Some(mode) = mode {
-                fs::set_permissions(self.storage.join(self.path(file)?), Permissions::from_mode(mode))?;
+            if let Some(mode) = changes.mode {
+                fs::set_permissions(self.storage.join(self.path(file)?), Permissions::from_mode(mode.bits().into()))?;
             }
             self.attributes_of(file)
         };
         response_attributes(reply, set());
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, _: Owner, reply: ReplyEntry) {
-        self.response_entry(reply, self.make(parent, name, |path| DirBuilder::new().mode(mode & !umask).create(path)));
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        umask: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        self.response_entry(reply, self.make(parent, name, |path| DirBuilder::new().mode((mode - umask).bits().into()).create(path)));
     }
 
     /// The kernel creates a file with this and opens it, because it cannot do both at once here.
-    fn mknod(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, _: u32, _: Owner, reply: ReplyEntry) {
-        let create = |path| OpenOptions::new().write(true).create_new(true).mode(mode & !umask).open(path).map(drop);
+    fn mknod(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        _: FileType,
+        mode: Mode,
+        umask: Mode,
+        _: u32,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let create = |path| OpenOptions::new().write(true).create_new(true).mode((mode - umask).bits().into()).open(path).map(drop);
         self.response_entry(reply, self.make(parent, name, create));
     }
 
@@ -459,7 +464,7 @@ impl Filesystem for Files {
         }
     }
 
-    fn fallocate(&self, _: &Request, _: INodeNo, handle: FileHandle, offset: u64, length: u64, mode: i32, reply: ReplyEmpty) {
-        response(reply, self.allocate(handle, offset, length, mode));
+    fn fallocate(&self, _: &Request, _: INodeNo, handle: FileHandle, offset: u64, length: u64, mode: FallocateFlags, reply: ReplyEmpty) {
+        response(reply, self.allocate(handle, offset, length, mode.bits()));
     }
 }
