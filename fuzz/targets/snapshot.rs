@@ -111,7 +111,7 @@ fn varint(mut number: u64) -> Vec<u8> {
 /// A tar header has `ustar` at 257, and at 148 the sum of its bytes in octal.
 fn with_tar_checksums(file: &[u8]) -> Vec<u8> {
     let mut file = file.to_vec();
-    for header in file.chunks_exact_mut(TAR_BLOCK_BYTES).filter(|block| block[257..].starts_with(b"ustar")) {
+    for header in file.as_chunks_mut::<TAR_BLOCK_BYTES>().0.iter_mut().filter(|block| block[257..].starts_with(b"ustar")) {
         header[148..156].fill(b' ');
         let sum: u32 = header.iter().copied().map(u32::from).sum();
         header[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());

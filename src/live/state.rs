@@ -128,7 +128,7 @@ impl State {
             }
             Event::OrderPlaced(placed) => {
                 let is_counted = self.counted_from.is_some_and(|from| placed.due >= from);
-                self.open.insert(placed.order, Some(is_counted).filter(|_| !self.is_last_call));
+                self.open.insert(placed.order, (!self.is_last_call).then_some(is_counted));
             }
             Event::WebShop(event) if matches!(**event, WebShopEvent::LastCall { .. }) => self.is_last_call = true,
             Event::CancelPlaced(placed) => {

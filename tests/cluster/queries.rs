@@ -245,7 +245,7 @@ async fn compare_layout(step: impl AsyncFn(&Client, &str, &str, &str, usize) -> 
     let catalogue = fixture.catalogue();
     let made = AtomicUsize::new(0);
     let write = async {
-        for turn in 0_usize.. {
+        for turn in 0..usize::MAX {
             let event = &catalogue.events[turn / 7 % 4];
             let user = &catalogue.users[turn % 2];
             if step(&fixture.client, user, &event.id, &event.kinds[turn % 2].kind, turn / 7).await {

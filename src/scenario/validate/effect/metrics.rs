@@ -50,7 +50,7 @@ fn check(scenario: &Scenario, sender: Sender, metric: Metric, path: &str) -> Che
 /// Why the run cannot have this metric.
 fn lack(scenario: &Scenario, sender: Sender, metric: Metric) -> Option<String> {
     let load = &scenario.load;
-    let workload = Some(&load.workload).filter(|_| sender == Sender::Workload);
+    let workload = (sender == Sender::Workload).then_some(&load.workload);
     let has = |purpose| has_operation(scenario, sender, purpose);
     let confirms = has(Purpose::Purchase) && scenario.shop.as_ref().is_none_or(|shop| !shop.buy.sold.is_empty());
     let (is_there, lack) = match metric {

@@ -364,8 +364,8 @@ impl MatrixRow {
             slow_start_seconds: result.load.slow_start.map(|start| start.seconds),
             leader_share: leader_share(result),
             shop_processes: has_built_in_shop.then(|| result.drivers.len().max(1) as u64),
-            limited_by: Some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by)
-                .filter(|_| !result.is_staged),
+            limited_by: (!result.is_staged)
+                .then_some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by),
             sold_out_share: result.load.sold_out as f64 / result.load.orders().max(1) as f64,
             // The members of an existing cluster leave no log in the run directory.
             local_members: result.members.iter().filter(|member| member.log.is_some() && result.pods.is_empty()).count() as u64,

@@ -322,7 +322,7 @@ impl<'history> Naive<'history> {
         let value = of_refusals.map_or(value, |of_refusals| value.max(of_refusals));
         // Had the operations that were cut short taken longer, they might have been closer to the mean.
         let least = if statistic == Statistic::Stddev && timings.any(|timing| timing.fate != Fate::Succeeded) { 0.0 } else { value };
-        Some([least, value]).filter(|_| operation != Timed::SoldPurchase || member.is_some() || self.timings.iter().any(is_sold))
+        (operation != Timed::SoldPurchase || member.is_some() || self.timings.iter().any(is_sold)).then_some([least, value])
     }
 
     fn delivery(&self, member: Option<MemberIndex>, statistic: Statistic) -> Expected {
