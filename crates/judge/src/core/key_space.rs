@@ -47,6 +47,10 @@ pub struct Versions {
     chains: FxHashMap<Blob, Vec<KeyValue>>,
     /// The keys of `chains` that lie in ranges that have been read.
     sorted_keys: SortedKeys,
+    /// The same without the deleted keys, of which the window can hold thousands under the name of one lock.
+    existing_keys: SortedKeys,
+    /// The deletions within the window, oldest first.
+    deletions: VecDeque<(Revision, Blob)>,
     /// The last revision that was applied, or 0 if none was.
     newest: Revision,
     /// Whether a revision is missing: later states are then unknown.
@@ -95,15 +99,25 @@ impl Versions {
         }
         self.newest = revision;
         let oldest = self.oldest();
+        while self.deletions.pop_front_if(|(deleted_at, _)| *deleted_at < oldest).is_some() {}
         for event in events {
             let Some(chain) = self.chains.get_mut(&event.kv.key) else {
                 let key = event.kv.key.clone();
                 self.sorted_keys.insert(&key);
+                if !event.deleted {
+                    self.existing_keys.insert(&key);
+                }
                 self.chains.insert(key.clone(), vec![version_from_event(event, key, &mut self.values)]);
                 continue;
             };
             // All versions of a key share one allocation for its name.
             let key = chain.last().map_or_else(|| event.kv.key.clone(), |last| last.key.clone());
+            if event.deleted {
+                self.existing_keys.remove(&key);
+                self.deletions.push_back((revision, key.clone()));
+            } else if chain.last().is_some_and(KeyValue::is_bare) {
+                self.existing_keys.insert(&key);
+            }
             if chain.len() == 1 {
                 // A `Vec` would make room for four, which most keys of a large database never need.
                 chain.reserve_exact(1);
@@ -163,7 +177,27 @@ impl Versions {
 
     /// The keys of a range, in order, at a revision that is [covered](Self::covers).
     pub fn range<'versions>(&'versions self, range: KeyRange<'versions>, revision: Revision) -> impl Iterator<Item = &'versions KeyValue> {
-        self.chains(range).filter_map(move |chain| version_at(chain, revision))
+        self.chains_since(range, revision).filter_map(move |chain| version_at(chain, revision))
+    }
+
+    /// As [`Self::chains`], but without the keys that have been gone since a revision that is [covered](Self::covers).
+    pub(crate) fn chains_since<'versions>(
+        &'versions self,
+        range: KeyRange<'versions>,
+        revision: Revision,
+    ) -> impl Iterator<Item = &'versions [KeyValue]> {
+        self.chains_of(range, move || {
+            let existing = self.chains.iter().filter(|(_, chain)| !chain.last().is_some_and(KeyValue::is_bare)).map(|(key, _)| key);
+            let mut keys = self.existing_keys.keys_in_range(range, existing);
+            let sorted = keys.len();
+            let deleted_since = self.deletions.iter().rev().take_while(|(deleted_at, _)| *deleted_at > revision).map(|(_, key)| key);
+            keys.extend(deleted_since.filter(|key| range.contains(key.as_bytes())).cloned());
+            if keys.len() > sorted {
+                keys.sort();
+                keys.dedup();
+            }
+            keys
+        })
     }
 
     /// The first revision from which on every change is still known.
@@ -173,8 +207,13 @@ impl Versions {
 
     /// The known versions of each key of a range, oldest first; a [bare](KeyValue::is_bare) one is a deletion.
     pub fn chains<'versions>(&'versions self, range: KeyRange<'versions>) -> impl Iterator<Item = &'versions [KeyValue]> {
+        self.chains_of(range, move || self.sorted_keys.keys_in_range(range, self.chains.keys()))
+    }
+
+    /// The chains of a range, whose `keys` are only needed if it can have more than one.
+    fn chains_of(&self, range: KeyRange<'_>, keys: impl FnOnce() -> Vec<Blob>) -> impl Iterator<Item = &[KeyValue]> {
         let single = if range.end.is_empty() { self.chains.get(range.key) } else { None };
-        let several = if range.end.is_empty() { Vec::new() } else { self.sorted_keys.keys_in_range(range, self.chains.keys()) };
+        let several = if range.end.is_empty() { Vec::new() } else { keys() };
         single.into_iter().chain(several.into_iter().filter_map(|key| self.chains.get(&key))).map(Vec::as_slice)
     }
 
@@ -351,6 +390,27 @@ mod tests {
         assert_eq!(shown, [vec![], vec![("a".into(), 1)], vec![("a".into(), 2), ("b".into(), 1)], vec![("b".into(), 1)]]);
         assert_eq!((versions.get(b"a", 3).unwrap().version, versions.get(b"a", 4)), (2, None));
         assert!(versions.covers(1) && versions.covers(4) && !versions.covers(5) && !versions.covers(0));
+    }
+
+    #[test]
+    fn a_range_visits_only_the_keys_that_exist_at_its_revision_or_later() {
+        let (key, end) = ("lock/".into(), "lock0".into());
+        let range = KeyRange::new(&key, &end);
+        // An index is built by the first read, and kept up to date from then on.
+        for first_read in [3, 2_000] {
+            let mut versions = Versions::default();
+            for revision in 2..=2_001 {
+                let name = format!("lock/{}", revision / 2 % 700);
+                versions.apply(revision, &[if revision % 2 == 0 { put(&name, revision, 1) } else { deleted(&name, revision) }], false);
+                if revision >= first_read {
+                    assert_eq!(versions.chains_since(range, revision).count(), usize::from(revision % 2 == 0));
+                }
+            }
+            for revision in 1..=2_001 {
+                let of_all_chains = versions.chains(range).filter_map(|chain| version_at(chain, revision));
+                assert_eq!(versions.range(range, revision).collect_vec(), of_all_chains.collect_vec());
+            }
+        }
     }
 
     #[test]

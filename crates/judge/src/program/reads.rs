@@ -91,7 +91,7 @@ impl Reads {
 pub(super) fn changes_between(watch: &WatchOpened, versions: &Versions, after: Revision, until: Revision) -> Vec<Change> {
     // A deletion has version 0.
     let is_wanted = |kv: &KeyValue| if kv.version == 0 { !watch.options.no_delete } else { !watch.options.no_put };
-    let all = versions.chains(KeyRange::new(&watch.key, &watch.range_end)).flatten();
+    let all = versions.chains_since(KeyRange::new(&watch.key, &watch.range_end), after).flatten();
     let wanted = all.filter(|kv| kv.mod_revision > after && kv.mod_revision <= until && is_wanted(kv));
     let mut changes: Vec<_> = wanted.map(|kv| Change { key: kv.key.clone(), revision: kv.mod_revision }).collect();
     changes.sort_by_key(|change| change.revision);

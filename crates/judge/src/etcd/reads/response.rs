@@ -38,7 +38,9 @@ impl View<'_> {
 
     /// The keys of a range as it sees them, in order.
     pub(super) fn range<'view>(&'view self, range: KeyRange<'view>, versions: &'view Versions) -> impl Iterator<Item = &'view KeyValue> {
-        versions.chains(range).filter_map(|chain| self.version(chain))
+        // A transaction can read a key before it deletes it.
+        let since = self.revision - Revision::from(self.own_writes.is_some());
+        versions.chains_since(range, since).filter_map(|chain| self.version(chain))
     }
 
     /// A key as it sees it.
