@@ -27,6 +27,17 @@ pub struct Size {
     pub seed: u64,
 }
 
+impl Size {
+    /// The ticket types of each event: two, unless the number of tickets is odd.
+    pub fn ticket_types(&self) -> u8 {
+        if self.tickets.is_multiple_of(2) { 2 } else { 1 }
+    }
+
+    pub fn events(&self) -> u32 {
+        self.tickets / u32::from(self.ticket_types())
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Generated {
     /// Calls of buyers.

@@ -99,7 +99,7 @@ fn sale_with_a_lost_revision(delivered_by: &[u8]) -> Record {
     buy(&mut shop, 1, &[4], Responded);
     buy(&mut shop, 3, &[3], Responded);
     let late = shop.place(4, "u4", "e1", &[("pink", 1)]);
-    shop.end_without_seats(late, true);
+    shop.end_without_seats(late);
     shop.close_halls("e1");
     let mut record = shop.finish();
     take_back(&mut record, delivered_by, &lost);

@@ -67,7 +67,7 @@ fn races_lost_responses_and_resold_seats_pass_while_the_hall_is_open_and_after_i
         buy(&mut shop, 4, &[2], Responded);
         buy(&mut shop, 5, &[4], UnknownApplied);
         let late = shop.place(6, "u6", "e1", &[("pink", 2)]);
-        shop.end_without_seats(late, true);
+        shop.end_without_seats(late);
         let findings = judge(&if is_closed { close(shop) } else { shop.finish() });
         assert!(findings.iter().all(|finding| finding.verdict == Verdict::Pass), "{findings:#?}");
         assert!(matches!(first_hall(&findings).places[..], [Place::Sold, Place::Sold, Place::Free, Place::Sold]));
@@ -79,7 +79,7 @@ fn sold_out_is_false_while_a_seat_is_free() {
     let mut shop = hall(3);
     buy(&mut shop, 1, &[1, 2], Responded);
     let order = shop.place(2, "u2", "e1", &[("pink", 1)]);
-    shop.end_without_seats(order, true);
+    shop.end_without_seats(order);
     assert!(kinds(&judge(&close(shop))).contains(&"refused_though_available"));
 }
 

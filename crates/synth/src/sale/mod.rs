@@ -11,6 +11,10 @@ mod seats;
 mod sharded;
 mod tickets;
 
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+
 use std::io;
 
 use crate::delays::Delays;
@@ -26,7 +30,7 @@ use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent};
 use ticketcd_history::{Nanos, OrderKey};
 
-/// Ticket types of an event; only one where the number of tickets is odd.
+/// The names of an event's ticket types.
 const KINDS: [&str; 2] = ["pink", "yellow"];
 
 /// Runs of fewer operations have no fault: it would take up most of them. Searches take less time than orders.
@@ -58,6 +62,8 @@ pub(crate) struct SaleGenerator<'sink> {
     kinds: &'static [&'static str],
     /// Tickets of each type before the sale.
     stock: i64,
+    /// The seats of each event and ticket type that no buyer has found taken since they were last cancelled.
+    open_seats: FxHashMap<(String, String), BTreeSet<u32>>,
     users: u64,
     /// Reservations that have not ended yet.
     held: Vec<HeldOrder>,
@@ -78,8 +84,8 @@ struct Demand {
 
 impl<'sink> SaleGenerator<'sink> {
     pub(crate) fn new(info: &RunInfo, size: &Size, strategy: Strategy, writer: EventWriter<'sink>) -> Self {
-        let kinds = if size.tickets.is_multiple_of(2) { &KINDS[..] } else { &KINDS[..1] };
-        let events = size.tickets / kinds.len() as u32;
+        let kinds = &KINDS[..size.ticket_types().into()];
+        let events = size.events();
         // Calls for each order, and tickets that it takes, on average: the tickets are sold out when some four fifths of the calls are made.
         let orders = size.operations
             / match strategy {
@@ -103,6 +109,7 @@ impl<'sink> SaleGenerator<'sink> {
             events: (1..=events).map(|number| format!("e{number}")).collect(),
             kinds,
             stock,
+            open_seats: FxHashMap::default(),
             users: (size.operations / 20).max(u64::from(size.buyers)).max(10),
             held: Vec::new(),
             fault: None,
@@ -295,6 +302,7 @@ impl<'sink> SaleGenerator<'sink> {
     fn maybe_cancel(&mut self, order: OrderKey, is_needed: bool) {
         if (is_needed || self.random.permille(CANCELLED_PERMILLE)) && self.shop.has_bought(order) {
             let outcome = self.outcome();
+            self.reopen_seats(order);
             let cancelled = self.shop.cancel(order, outcome);
             self.shop.forget(cancelled);
         }

@@ -2,14 +2,13 @@
 
 use super::{Demand, RequestOutcome, SaleGenerator};
 use crate::mutation::Mutation;
+use ticketcd_history::OrderKey;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 
 /// The share of orders that have a rival for their seats.
 const RACES_PERMILLE: u64 = 150;
-/// The seats that a buyer tries, from a random one on. Looking for the last seats would take quadratic time.
-const LOOKS_MAX: usize = 1_024;
 
 impl SaleGenerator<'_> {
     pub(super) fn sell_seats(&mut self) {
@@ -18,10 +17,8 @@ impl SaleGenerator<'_> {
         for &(kind, quantity) in &items {
             let free = self.free_seats(&event, kind, quantity as usize);
             if free.len() < quantity as usize {
-                // Only a buyer who has seen the whole hall knows that it is sold out.
-                let is_known = self.stock <= LOOKS_MAX as i64;
                 let order = self.shop.place(buyer, &user, &event, &items);
-                self.shop.end_without_seats(order, is_known);
+                self.shop.end_without_seats(order);
                 return self.shop.forget(order);
             }
             seats.extend(free.into_iter().map(|seat| (kind, seat)));
@@ -41,9 +38,31 @@ impl SaleGenerator<'_> {
     }
 
     fn free_seats(&mut self, event: &str, kind: &str, wanted: usize) -> Vec<u32> {
-        let (seats, first) = (self.stock as u32, self.random.below(self.stock as u64) as u32);
-        let tried = (0..seats).take(LOOKS_MAX).map(|step| (first + step) % seats + 1);
-        tried.filter(|seat| self.shop.value(&self.shop.keys().seat(event, kind, *seat)).is_none()).take(wanted).collect()
+        let first = self.random.below(self.stock as u64) as u32 + 1;
+        let hall = self.open_seats.entry((event.to_owned(), kind.to_owned())).or_insert_with(|| (1..=self.stock as u32).collect());
+        let mut free = Vec::new();
+        let mut taken = Vec::new();
+        for &seat in hall.range(first..).chain(hall.range(..first)) {
+            if free.len() == wanted {
+                break;
+            }
+            let is_free = self.shop.value(&self.shop.keys().seat(event, kind, seat)).is_none();
+            if is_free { &mut free } else { &mut taken }.push(seat);
+        }
+        for seat in taken {
+            hall.remove(&seat);
+        }
+        free
+    }
+
+    /// Lets buyers look at the seats of an order again, because it is being cancelled.
+    pub(super) fn reopen_seats(&mut self, order: OrderKey) {
+        let basket = self.shop.basket(order);
+        for (kind, seat) in basket.seats {
+            if let Some(hall) = self.open_seats.get_mut(&(basket.event.clone(), kind)) {
+                hall.insert(seat);
+            }
+        }
     }
 
     pub(super) fn mutate_seats(&mut self, mutation: Mutation) -> bool {

@@ -42,7 +42,7 @@ pub struct Basket {
     pub order: OrderKey,
     purpose: Purpose,
     pub(super) user: String,
-    pub(super) event: String,
+    pub(crate) event: String,
     pub(crate) items: Vec<(String, i64)>,
     /// Where it takes its tickets from, and how many.
     pub(crate) takes: Vec<(Blob, i64)>,
@@ -195,7 +195,7 @@ impl Simulation {
     }
 
     /// A basket for an order that was placed, empty of what was seen.
-    pub(super) fn basket(&self, order: OrderKey) -> Basket {
+    pub(crate) fn basket(&self, order: OrderKey) -> Basket {
         self.placed.get(&order).cloned().expect("the order was placed")
     }
 

@@ -37,11 +37,11 @@ impl Simulation {
         self.fill(self.basket(order), keys.into_iter().chain([self.keys.purchase(user, event)]), false)
     }
 
-    /// An order ends after a read that was sent for it: as sold out, or else as given up.
-    pub fn end_without_seats(&mut self, order: OrderKey, is_sold_out: bool) {
+    /// An order ends as sold out, after a read that was sent for it.
+    pub fn end_without_seats(&mut self, order: OrderKey) {
         let basket = self.basket(order);
         let hall = self.keys.hall(&basket.event, &basket.items[0].0);
         self.fill(basket, [hall], false);
-        self.close(order, if is_sold_out { OrderOutcome::SoldOut } else { OrderOutcome::Conflict }, 0, 0);
+        self.close(order, OrderOutcome::SoldOut, 0, 0);
     }
 }
