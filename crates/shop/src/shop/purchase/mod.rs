@@ -15,6 +15,7 @@ pub(super) mod write;
 // One file for each strategy; the table names them.
 mod batched;
 mod command;
+mod each_event;
 mod fenced_lock;
 mod hold;
 mod lock;

@@ -38,6 +38,7 @@ use ticketcd_model::Keyspace;
 use ticketcd_model::records::{EventRecord, PurchasedTicket, Ticket};
 
 use super::checkout::{Checkout, RetryPolicy, TxnOutcome};
+use super::each_event::{EventStep, for_each_event};
 use super::stock::{Part, ReadError, Stock, fetch, reads_with_parts};
 use super::strategy::{
     ActiveStrategy, Buying, MovingStock, StrategyContext, StrategyError, StrategyGenerator, StrategyScope, StrategySettings,
@@ -211,6 +212,7 @@ fn take(parts: &mut [Part], kind: &str, home: u32, quantity: i64, others: bool, 
 }
 
 /// Where the stock of each ticket moves.
+#[derive(Clone, Copy)]
 enum Move {
     /// Into this number of parts.
     Split(u32),
@@ -220,7 +222,12 @@ enum Move {
 
 /// Moves the stock of the events, one ticket in each step.
 async fn move_stock(keys: &Keyspace, caller: &mut RecordingClient, events: &[String], to: Move) -> Result<(), StrategyError> {
-    for event in events {
+    for_each_event(caller, events, &(keys, to)).await
+}
+
+impl EventStep for (&Keyspace, Move) {
+    async fn take(&self, caller: &mut RecordingClient, event: &str) -> Result<(), StrategyError> {
+        let (keys, to) = *self;
         let tickets = read(keys, caller, event).await?.tickets;
         for (position, kind) in tickets.keys().enumerate() {
             let plan = |stock: &Stock| match to {
@@ -229,8 +236,8 @@ async fn move_stock(keys: &Keyspace, caller: &mut RecordingClient, events: &[Str
             };
             step(keys, caller, event, plan).await?;
         }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Writes what `plan` makes of the stock. A step without a response is safe to repeat: the compares of the lost one fail once the new one is

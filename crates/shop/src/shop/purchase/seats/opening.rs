@@ -6,20 +6,18 @@
 //!
 //! Each step can be repeated, and the tickets add up after every one of them.
 
-use futures_util::future::join_all;
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{Compare, Relation, Request, Response, ResponseBody, Txn, TxnOp, TxnResponse};
 use ticketcd_model::records::{EventRecord, HallRecord, Ticket};
 use ticketcd_model::{Keyspace, ShopKey};
 
+use crate::shop::purchase::each_event::{EventStep, for_each_event};
 use crate::shop::purchase::stock::{ReadError, counted, found, record};
 use crate::shop::purchase::strategy::StrategyError;
 use crate::shop::purchase::write::{change, put_if_unchanged};
 use crate::shop::{created, delete, get, json, put, scan};
 
-/// A catalogue can have thousands of events, so this many are handled at once.
-const CALLERS_MAX: usize = 32;
 /// Attempts at one request without a response, and at closing one hall.
 const ATTEMPTS_MAX: u32 = 5;
 
@@ -40,7 +38,7 @@ enum Step {
 }
 
 pub(in crate::shop::purchase) async fn open(keys: &Keyspace, caller: &mut RecordingClient, events: &[String]) -> Result<(), StrategyError> {
-    for_all(keys, caller, events, Step::Open).await
+    for_each_event(caller, events, &(keys, Step::Open)).await
 }
 
 pub(in crate::shop::purchase) async fn close(
@@ -48,24 +46,14 @@ pub(in crate::shop::purchase) async fn close(
     caller: &mut RecordingClient,
     events: &[String],
 ) -> Result<(), StrategyError> {
-    for_all(keys, caller, events, Step::Close).await
+    for_each_event(caller, events, &(keys, Step::Close)).await
 }
 
-async fn for_all(keys: &Keyspace, caller: &RecordingClient, events: &[String], step: Step) -> Result<(), StrategyError> {
-    let shares = events.chunks(events.len().div_ceil(CALLERS_MAX).max(1)).map(|events| for_each(keys, caller.fork(), events, step));
-    join_all(shares).await.into_iter().collect()
-}
-
-async fn for_each(keys: &Keyspace, mut caller: RecordingClient, events: &[String], step: Step) -> Result<(), StrategyError> {
-    let mut outcome = Ok(());
-    for event in events {
-        if let Err(error) = for_event(keys, &mut caller, event, step).await {
-            outcome = Err(format!("event {event}: {error}").into());
-            break;
-        }
+impl EventStep for (&Keyspace, Step) {
+    async fn take(&self, caller: &mut RecordingClient, event: &str) -> Result<(), StrategyError> {
+        let (keys, step) = *self;
+        for_event(keys, caller, event, step).await.map_err(|error| format!("event {event}: {error}").into())
     }
-    caller.close().await;
-    outcome
 }
 
 async fn for_event(keys: &Keyspace, caller: &mut RecordingClient, event: &str, step: Step) -> Result<(), HallError> {
