@@ -7,9 +7,10 @@ use std::process::ExitCode;
 use nix::sys::resource::{Resource, getrlimit, rlim_t, setrlimit};
 use ticketcd::allocator::Allocator;
 use ticketcd::cli::{Cli, Exit};
-use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, is_coloured, note};
+use ticketcd_base::{platform, printable};
 use ticketcd_history::secrets;
+use ticketcd_testbed::testbed::local::disk;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
@@ -44,6 +45,7 @@ fn main() -> ExitCode {
     };
     log_to_standard_error();
     raise_open_files_limit();
+    disk::SUPERVISOR.get_or_init(|| platform::current().this_program());
     match cli.execute() {
         Ok(exit) => exit.0.into(),
         Err(failure) => {

@@ -1,8 +1,10 @@
 //! What all parts of the program share: the operating system, how text is shown, and the settings of a run as plain data.
 //!
-//! Every module uses only those before it in this list: platform, printable, terminal, settings.
+//! Every module uses only those before it in this list: platform, cleaner, printable, terminal, settings.
 
 pub mod platform;
+
+pub mod cleaner;
 
 pub mod printable;
 

@@ -31,6 +31,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use ticketcd_base::cleaner::Cleaner;
 use ticketcd_history::MemberIndex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -52,7 +53,6 @@ use ticketcd_client::etcd::{Client, ClientError, Endpoint, Security};
 use ticketcd_client::record::Sink;
 
 use crate::net::{LinkTable, Proxy, ProxyOptions, Side};
-use host::scratch::Cleaner;
 
 /// Where link proxies listen for what is on this machine.
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);

@@ -19,6 +19,7 @@ use testcontainers::bollard::Docker;
 use testcontainers::bollard::models::NetworkCreateRequest;
 use testcontainers::core::client::docker_client_instance;
 use testcontainers::runners::AsyncRunner;
+use ticketcd_base::cleaner::Cleaner;
 use ticketcd_history::MemberIndex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -34,7 +35,7 @@ use ticketcd_client::etcd::{Endpoint, Security};
 use ticketcd_client::record::Sink;
 
 use super::flags::{self, Setting};
-use super::host::scratch::{self, Cleaner};
+use super::host::scratch;
 use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;

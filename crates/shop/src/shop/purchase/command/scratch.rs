@@ -3,16 +3,14 @@
 //! This is no sandbox: the script keeps the user's permissions.
 
 use std::ffi::OsString;
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tempfile::TempDir;
+use ticketcd_base::cleaner::{Cleaner, temporary_directory};
 use ticketcd_base::platform;
 
 /// What an interpreter needs to start and to read text. The last is for the supervisor.
@@ -35,29 +33,27 @@ pub enum ScratchMode {
 /// The working directory of all processes of a script in one run. It is removed when this is dropped.
 #[derive(Debug)]
 pub struct Scratch {
-    root: TempDir,
+    root: PathBuf,
     /// The script's command, with paths that are valid from the working directory.
     pub words: Vec<OsString>,
-    /// Removes the root once its input is closed, and therefore even if ticketcd is killed.
-    cleaner: Option<Child>,
+    _cleaner: Cleaner,
 }
 
 impl Scratch {
     pub fn create(mode: ScratchMode, command: &[String], supervisor: Option<&Path>) -> io::Result<Self> {
-        let root = tempfile::Builder::new().prefix("ticketcd-script-").permissions(Permissions::from_mode(0o700)).tempdir()?;
-        let cleaner = supervisor.map(|supervisor| start_cleaner(supervisor, root.path())).transpose()?;
-        let mut scratch = Self { root, words: with_absolute_paths(command), cleaner };
+        let (root, cleaner) = temporary_directory("ticketcd-script-", supervisor)?;
+        let mut scratch = Self { root, words: with_absolute_paths(command), _cleaner: cleaner };
         fs::create_dir(scratch.working_directory())?;
         if let (ScratchMode::Copy, Some(script)) = (mode, scratch.words.last_mut())
             && Path::new(script).is_absolute()
         {
-            *script = copy_with_neighbours(Path::new(script), &scratch.root.path().join("script"))?.into();
+            *script = copy_with_neighbours(Path::new(script), &scratch.root.join("script"))?.into();
         }
         Ok(scratch)
     }
 
     fn working_directory(&self) -> PathBuf {
-        self.root.path().join("work")
+        self.root.join("work")
     }
 
     /// Makes a command start in the working directory, with none of the user's variables but [`INHERITED`].
@@ -66,21 +62,6 @@ impl Scratch {
         let inherited = INHERITED.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
         command.current_dir(&folder).env_clear().envs(inherited).env("HOME", &folder).env("TMPDIR", &folder);
     }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // Waiting closes its input. If it fails, the root still removes itself.
-        if let Some(cleaner) = &mut self.cleaner {
-            let _ = cleaner.wait();
-        }
-    }
-}
-
-fn start_cleaner(supervisor: &Path, folder: &Path) -> io::Result<Child> {
-    let mut command = Command::new(supervisor);
-    command.arg0("ticketcd").args(["supervisor", "--scratch"]).arg(folder);
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn()
 }
 
 fn with_absolute_paths(words: &[String]) -> Vec<OsString> {

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
@@ -30,6 +30,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::cleaner::temporary_directory;
 use ticketcd_base::platform;
 use ticketcd_history::MemberIndex;
 use tokio::sync::oneshot;
@@ -146,6 +147,9 @@ struct Observed {
     triggers: Triggers,
 }
 
+/// ticketcd's own program, which removes the trial mount of [`is_possible`] if this process is killed. Other programs leave it unset.
+pub static SUPERVISOR: OnceLock<PathBuf> = OnceLock::new();
+
 /// Whether members can have such disks on this machine. Only a mount shows it: a security profile may forbid what permissions allow.
 pub fn is_possible() -> bool {
     static IS_POSSIBLE: LazyLock<bool> = LazyLock::new(|| {
@@ -153,8 +157,8 @@ pub fn is_possible() -> bool {
             return false;
         }
         // Without a temporary directory no member starts, and that error names the cause.
-        let Ok(directory) = tempfile::Builder::new().prefix("ticketcd-fuse-").tempdir() else { return true };
-        try_mount(directory.path()).inspect_err(|error| tracing::debug!("FUSE is not available: {error}")).is_ok()
+        let Ok((directory, _cleaner)) = temporary_directory("ticketcd-fuse-", SUPERVISOR.get().map(PathBuf::as_path)) else { return true };
+        try_mount(&directory).inspect_err(|error| tracing::debug!("FUSE is not available: {error}")).is_ok()
     });
     *IS_POSSIBLE
 }
