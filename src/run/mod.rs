@@ -46,11 +46,12 @@ pub mod suite;
 mod visit;
 mod workload_load;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use ticketcd_base::printable;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
-use ticketcd_report::RunResult;
+use ticketcd_report::{ReportError, RunResult};
 use ticketcd_testbed::testbed::Prepared;
 use tokio_util::sync::CancellationToken;
 
@@ -191,9 +192,17 @@ async fn evaluate(recorded: Recorded, page: Option<Page>, is_quiet: bool) -> Res
             "the run passed, but it reported two leaders in term {:?}",
             report.term_with_two_leaders()
         );
-        ticketcd_report::write(&report, &directory).map(|()| report.result)
+        let written = ticketcd_report::write(&report, &directory);
+        Ok((report.result, written))
     };
-    let judged = while_checking(&path, is_quiet, blocking(judge)).await?;
+    let (judged, conducted) = match while_checking(&path, is_quiet, blocking(judge)).await? {
+        Ok((result, written)) => {
+            let written = written.map_err(|error| unwritten(&result, &path, &error));
+            // If the history could not be written either, that is the better reason.
+            (Ok(result), conducted.and(written))
+        }
+        Err::<_, ReportError>(error) => (Err(error), conducted),
+    };
     if let (Some(page), Ok(result)) = (&page, &judged) {
         page.conclude(result.into());
     }
@@ -211,4 +220,13 @@ async fn evaluate(recorded: Recorded, page: Option<Page>, is_quiet: bool) -> Res
     let result =
         judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", path.display()))).inspect_err(record_failure)?;
     Ok(Finished { result, directory: path })
+}
+
+/// The failure of a run that has a verdict, but lacks some of its result files.
+fn unwritten(result: &RunResult, directory: &Path, error: &ReportError) -> RunError {
+    RunError::NotCarriedOut(format!(
+        "the verdict is {}, but a result file cannot be written: {error}. Once that is fixed, `ticketcd report {}` writes it",
+        ticketcd_report::summary::verdict_word(result.verdict),
+        printable::shell::word(&directory.display().to_string())
+    ))
 }

@@ -83,6 +83,9 @@ impl Line {
     }
 }
 
+/// etcd allocates a WAL segment of 64 MB, and the next one in advance.
+const NO_SPACE_ADVICE: &str = "; each member needs 128 MB from the start, and local ones keep their data in TMPDIR";
+
 /// The reason in a log file; `None` when it gives none, or cannot be read.
 fn reason_in(path: &Path) -> Option<String> {
     let mut file = File::open(path).ok()?;
@@ -90,7 +93,9 @@ fn reason_in(path: &Path) -> Option<String> {
     let _ = file.seek(SeekFrom::End(-TAIL_BYTES));
     let mut tail = Vec::new();
     file.read_to_end(&mut tail).ok()?;
-    reason_of(&String::from_utf8_lossy(&tail)).map(|reason| printable::cell(&reason))
+    let reason = printable::cell(&reason_of(&String::from_utf8_lossy(&tail))?);
+    let advice = if reason.ends_with("no space left on device") { NO_SPACE_ADVICE } else { "" };
+    Some(reason + advice)
 }
 
 /// Flags are refused, and panics reported, in plain text: its first line is the reason, and usage or a stack follows. Otherwise it is the
@@ -99,10 +104,12 @@ fn reason_of(log: &str) -> Option<String> {
     let lines = || log.lines().map(str::trim).filter(|line| !line.is_empty());
     let panic = lines().rfind(|line| line.starts_with("panic: ") || line.starts_with("fatal error: "));
     let plain = panic.or_else(|| lines().find(|line| !line.starts_with('{') && !line.ends_with('}')));
-    if let Some(plain) = plain {
-        return Some(plain.to_owned());
-    }
     let logged: Vec<Line> = lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+    if let Some(plain) = plain {
+        // When etcd panics through its logger, only the logged line has the cause.
+        let cause = logged.iter().rfind(|line| line.level == "panic" && plain.ends_with(&line.msg)).and_then(Line::cause);
+        return Some(cause.map_or_else(|| plain.to_owned(), |cause| format!("{plain}: {cause}")));
+    }
     let error = logged.iter().rfind(|line| matches!(line.level.as_str(), "error" | "dpanic" | "panic" | "fatal"));
     let with_cause = logged.iter().rfind(|line| line.cause().is_some());
     let warning = logged.iter().rfind(|line| line.level == "warn");
@@ -118,6 +125,13 @@ mod tests {
     fn a_refused_flag_is_named() {
         let log = "flag provided but not defined: -experimental-x\nUsage:\n\n  etcd [flags]\n    Start an etcd server.\n";
         assert_eq!(reason_of(log).unwrap(), "flag provided but not defined: -experimental-x");
+    }
+
+    #[test]
+    fn a_panic_has_the_cause_that_was_logged_with_it() {
+        let logged = r#"{"level":"panic","ts":"t","msg":"failed to create WAL","error":"no space left on device"}"#;
+        let reason = reason_of(&format!("{logged}\npanic: failed to create WAL\n\ngoroutine 1 [running]:\n")).unwrap();
+        assert_eq!(reason, "panic: failed to create WAL: no space left on device");
     }
 
     #[test]
