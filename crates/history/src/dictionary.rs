@@ -48,7 +48,7 @@ const REFERENCES_MAX: u32 = 1 << 16;
 const KNOWN_BYTES_MIN: usize = 8;
 
 /// More memory than this is not worth keeping from one frame for the next: few records are that large.
-const KEPT_BYTES_MAX: usize = 1 << 20;
+const KEPT_BYTES_MAX: usize = 2 << 20;
 
 /// What the writer of a frame has mentioned.
 #[derive(Default)]
@@ -130,6 +130,11 @@ impl Written {
         let back = self.key_values.mention(hash, &mut self.bytes, is_same, keep);
         self.references += u32::from(back.is_some());
         back
+    }
+
+    /// How often the frame refers to a key-value.
+    pub(crate) fn references(&self) -> u32 {
+        self.references
     }
 
     /// Begins a frame.

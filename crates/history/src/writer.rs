@@ -16,8 +16,15 @@ use crate::frame::{
 };
 use crate::run_info::FORMAT_VERSION;
 
-/// A frame is ended when it has this many bytes. More would only keep more events in memory while they are checked.
+/// A frame is ended when it has this many bytes and records. More would only keep more events in memory while they are checked.
 const FRAME_BYTES: usize = 64 << 10;
+const FRAME_RECORDS: u32 = 1 << 9;
+
+/// A frame of large records grows to this size instead. A value is written once in each frame that mentions it, so a frame should reach
+/// from a write to its deliveries, and from one list to the next.
+const LARGE_FRAME_BYTES: usize = SHARED_FRAME_BYTES_MAX / 4 * 3;
+/// Each reference to a key-value takes as much memory as a whole one once it is read.
+const FRAME_REFERENCES: u32 = 1 << 14;
 
 /// A frame is ended when its first event has waited this long. Together with the time until the next [`HistoryWriter::flush_if_due`],
 /// this means that a crash of ticketcd loses at most 250 ms of events.
@@ -142,7 +149,9 @@ impl<Frames: FrameSink> HistoryWriter<Frames> {
         self.frame.bytes[start..start + RECORD_HEADER_BYTES].copy_from_slice(&(bytes as u32).to_le_bytes());
         self.records += 1;
         self.began.get_or_insert_with(Instant::now);
-        let is_full = self.frame.bytes.len() >= FRAME_BYTES || self.records == RECORDS_MAX;
+        let bytes_wanted = if self.records >= FRAME_RECORDS { FRAME_BYTES } else { LARGE_FRAME_BYTES };
+        let is_full =
+            self.frame.bytes.len() >= bytes_wanted || self.frame.written.references() >= FRAME_REFERENCES || self.records == RECORDS_MAX;
         if is_full { self.flush() } else { Ok(()) }
     }
 
@@ -160,10 +169,12 @@ impl<Frames: FrameSink> HistoryWriter<Frames> {
     }
 
     fn write_frame(&mut self) -> io::Result<()> {
+        let bytes = self.frame.bytes.len();
         self.frames.write(&mut self.frame.bytes, self.records)?;
         self.events += u64::from(self.records);
         self.frame.bytes.clear();
-        self.frame.bytes.reserve(FRAME_BYTES + (16 << 10));
+        // The next frame is likely to be as large, and growing would copy it.
+        self.frame.bytes.reserve(bytes.clamp(FRAME_BYTES, SHARED_FRAME_BYTES_MAX) + (16 << 10));
         self.frame.written.clear();
         self.records = 0;
         self.began = None;

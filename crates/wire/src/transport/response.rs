@@ -19,6 +19,8 @@ pub(crate) const MESSAGE_PREFIX_BYTES: usize = 5;
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
 
 const CONTENT_TYPE_LETTERS_MAX: usize = 60;
+/// How much memory a message gets for the bytes that its prefix only announces.
+const RESERVED_BYTES_MAX: usize = 4 << 20;
 
 /// The messages of a call that have not been taken yet.
 pub(crate) struct Messages {
@@ -82,7 +84,9 @@ impl Messages {
             return;
         }
         // From the third frame on the buffer is not shared, and grows in place.
+        let missing = (MESSAGE_PREFIX_BYTES + self.announced_bytes()).saturating_sub(self.received.len());
         let mut received = BytesMut::from(std::mem::take(&mut self.received));
+        received.reserve(missing.min(RESERVED_BYTES_MAX));
         received.extend_from_slice(&data);
         self.received = received.freeze();
     }
