@@ -130,6 +130,10 @@ impl Shop {
         listing.iter().flat_map(|listing| &listing.remarks).for_each(|remark| note_wrapped(&format!("note: {remark}")));
         let catalogue = self.catalogue.clone().map(|path| CatalogueFile { path, listing });
         let spec = types::Dataset { users, catalogue, events, ticket_types, stock, price, ..types::Dataset::default() };
+        spec.check().map_err(|problem| {
+            let flag = problem.path.split('.').nth(1).unwrap_or_default().replace('_', "-");
+            Failure::usage(format!("--{flag}: {}", problem.message))
+        })?;
         Dataset::generate(&spec, seed, keys).map_err(Failure::from)
     }
 }

@@ -10,6 +10,7 @@ mod explanations;
 mod fans;
 mod golden;
 mod hostile_scenarios;
+mod limits;
 mod net;
 mod orders;
 mod own_sale;

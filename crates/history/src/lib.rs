@@ -20,6 +20,7 @@ pub mod api_error;
 pub mod audit;
 pub mod auth;
 pub mod blob;
+pub mod bounded;
 pub mod byte_budget;
 pub mod call;
 pub mod code;

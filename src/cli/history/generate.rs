@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use clap::ValueHint;
 use ticketcd_base::printable::shell;
+use ticketcd_base::settings::limits::{BUYERS_MAX, EVENTS_MAX};
 use ticketcd_base::settings::nearest;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_history::run_dir::RunDir;
@@ -25,10 +26,10 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     operations: u64,
     /// Number of tickets. The first one has the most contention
-    #[arg(long, value_name = "K", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(long, value_name = "K", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=i64::from(EVENTS_MAX)))]
     tickets: u32,
     /// Number of concurrent buyers
-    #[arg(long, value_name = "B", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    #[arg(long, value_name = "B", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=i64::from(BUYERS_MAX)))]
     buyers: u32,
     /// Seed. The same seed always gives the same files
     #[arg(long, default_value_t = 1)]
@@ -125,8 +126,8 @@ fn scenario(size: &Size, strategy: Strategy, mutation: Option<Mutation>) -> Scen
     if let Some(strategy) = PurchaseStrategy::with_defaults(strategy.name()) {
         scenario.load.strategy = strategy;
     }
-    scenario.dataset.events = size.tickets.div_ceil(2);
-    scenario.dataset.ticket_types = if size.tickets == 1 { 1 } else { 2 };
+    scenario.dataset.events = size.events();
+    scenario.dataset.ticket_types = size.ticket_types();
     scenario
 }
 

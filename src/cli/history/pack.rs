@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use ticketcd_base::printable::shell;
+use ticketcd_history::bounded;
 use ticketcd_history::event::Event;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_file::RUN_INFO_BYTES_MAX;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::text;
 use ticketcd_history::writer::HistoryWriter;
@@ -16,6 +18,9 @@ use ticketcd_report::numbers::counted;
 
 use crate::cli::{Exit, Failure, cannot, cannot_write, print};
 use crate::run::directory;
+
+/// Enough for the largest event of a history, even if its bytes are written as hexadecimal digits.
+const LINE_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -47,7 +52,8 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
 
 fn read_info(path: &Path) -> Result<RunInfo, Failure> {
     let usage = |error: &dyn std::fmt::Display| Failure::Usage(format!("{}: {error}", path.display()));
-    let text = text::decode(&std::fs::read(path).map_err(|error| usage(&io_reason(&error)))?).map_err(|error| usage(&error))?;
+    let text = text::decode(&bounded::read(path, RUN_INFO_BYTES_MAX).map_err(|error| usage(&io_reason(&error)))?)
+        .map_err(|error| usage(&error))?;
     serde_json::from_slice(&text).map_err(|error| usage(&error))
 }
 
@@ -56,13 +62,13 @@ fn pack(lines: impl BufRead, source: &Path, run: &RunDir) -> Result<u64, Failure
     let unwritable = cannot_write(&history);
     let mut writer = HistoryWriter::create(&history).map_err(&unwritable)?;
     let mut events = 0;
-    for (index, line) in text::reader(lines).lines().enumerate() {
+    for (index, line) in bounded::lines(text::reader(lines), LINE_BYTES_MAX).enumerate() {
         let at = |error: &dyn std::fmt::Display| Failure::Usage(format!("{}:{}: {error}", source.display(), index + 1));
         let line = line.map_err(|error| at(&error))?;
-        if line.trim().is_empty() {
+        if line.trim_ascii().is_empty() {
             continue;
         }
-        let event: Event = serde_json::from_str(&line).map_err(|error| at(&format!("not an event: {error}")))?;
+        let event: Event = serde_json::from_slice(&line).map_err(|error| at(&format!("not an event: {error}")))?;
         writer.append(&event).map_err(&unwritable)?;
         events += 1;
     }

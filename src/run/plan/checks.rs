@@ -1,10 +1,12 @@
 //! Refuses a draft that cannot be carried out, before anything is started.
 
+use ticketcd_base::settings::limits::FILE_BYTES_MAX;
 use ticketcd_base::settings::types::Housekeeping;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::InstanceRole;
 use ticketcd_judge::explain;
+use ticketcd_report::numbers::count;
 use ticketcd_testbed::fault::{self, Aim, Inject};
 use ticketcd_testbed::testbed::{Capabilities, Capability, Prepared};
 
@@ -70,9 +72,23 @@ impl Draft {
         self.faults().check(testbed).map_err(|fault| RunError::Unavailable { fault, has_pods })
     }
 
+    /// Checks that the copy in the run directory can be read again. It spells out every default, so it is larger than the user's file.
+    fn check_size(&self) -> Result<(), RunError> {
+        let bytes = self.scenario().to_toml().len() as u64;
+        if bytes > FILE_BYTES_MAX {
+            return Err(RunError::Refused(format!(
+                "with all its defaults, the scenario has {} bytes, and a run can save only {}; list fewer faults, or use random_faults",
+                count(bytes),
+                count(FILE_BYTES_MAX)
+            )));
+        }
+        Ok(())
+    }
+
     /// Checks that a testbed supports the run's faults and its housekeeping.
     pub(in crate::run) fn check_capabilities(&self, testbed: &Capabilities) -> Result<(), RunError> {
         let scenario = self.scenario();
+        self.check_size()?;
         self.check_faults(testbed)?;
         if let Some(missing) = scenario.lack_of_wal(testbed).filter(|_| !self.options().may_skip_wal()) {
             return Err(RunError::Refused(format!(

@@ -7,7 +7,7 @@ mod objectives;
 
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
-use ticketcd_base::settings::types::{Dataset, Lesson, Prices};
+use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::settings::units::Span;
 use ticketcd_history::names::StrategyName;
 use ticketcd_report::expectation::Expectation;
@@ -29,7 +29,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     scenario.canary.as_ref().map_or(Ok(()), objectives::canary)?;
     scenario.cluster.check()?;
     load::workload(scenario)?;
-    dataset(&scenario.dataset)?;
+    scenario.dataset.check()?;
     super::fans::check(scenario)?;
     load::load(scenario)?;
     background::background(scenario)?;
@@ -132,27 +132,4 @@ fn name(name: &str) -> Checked {
         ));
     }
     Ok(())
-}
-
-fn dataset(dataset: &Dataset) -> Checked {
-    between("dataset.users", dataset.users, 1, limits::USERS_MAX)?;
-    between("dataset.events", dataset.events, 1, limits::EVENTS_MAX)?;
-    between("dataset.scarce_events", dataset.scarce_events.unwrap_or(0), 0, limits::EVENTS_MAX - dataset.events)?;
-    between("dataset.ticket_types", dataset.ticket_types.into(), 1, limits::TICKET_TYPES_MAX.into())?;
-    between("dataset.stock.max", dataset.stock.max, 1, limits::STOCK_MAX)?;
-    if dataset.stock.min > dataset.stock.max {
-        let max = dataset.stock.max;
-        return Err(
-            Problem::new("dataset.stock.min", format!("{} is more than `max`, which is {max}", dataset.stock.min)).range("0 to `max`")
-        );
-    }
-    if let Some(tickets) = dataset.tickets {
-        between("dataset.tickets", tickets, 1, limits::STOCK_MAX)?;
-        if dataset.scarce().events > 0 {
-            let problem = Problem::new("dataset.scarce_events", "these events would add tickets to the exact total of dataset.tickets");
-            return Err(problem.help("remove this setting, or use dataset.stock instead of dataset.tickets"));
-        }
-    }
-    dataset.price.map(Prices::in_cents).transpose()?;
-    dataset.popularity.check("dataset.popularity")
 }

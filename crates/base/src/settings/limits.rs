@@ -24,8 +24,10 @@ pub const MEMBERS: RangeInclusive<u8> = 1..=7;
 pub const BUYERS_MAX: u32 = 100_000;
 /// Most users.
 pub const USERS_MAX: u32 = 1_000_000;
-/// Most events.
-pub const EVENTS_MAX: u32 = 100_000;
+/// Longest value of a new shop, in bytes: just below what etcd takes in one request by default (`--max-request-bytes`).
+pub const SHOP_VALUE_BYTES_MAX: u32 = 1_500_000;
+/// Most events. The search index lists all events with a word in one value, where each id takes 39 bytes.
+pub const EVENTS_MAX: u32 = SHOP_VALUE_BYTES_MAX / 39;
 /// Most ticket types of an event: there are as many colours.
 pub const TICKET_TYPES_MAX: u8 = 12;
 /// Most tickets of one type.

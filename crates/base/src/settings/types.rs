@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::catalogue::{CatalogueFile, ColumnNames, Listing};
 use super::limits;
 use super::period::Period;
-use super::problem::{Checked, Problem};
+use super::problem::{Checked, Problem, between};
 pub use super::ranges::{Prices, Stock, price_in_cents};
 use super::units::{Bound, Rate, Span};
 
@@ -76,6 +76,30 @@ impl Default for Dataset {
 }
 
 impl Dataset {
+    /// Checks the limits of a shop, wherever its settings come from.
+    pub fn check(&self) -> Checked {
+        between("dataset.users", self.users, 1, limits::USERS_MAX)?;
+        between("dataset.events", self.events, 1, limits::EVENTS_MAX)?;
+        between("dataset.scarce_events", self.scarce_events.unwrap_or(0), 0, limits::EVENTS_MAX - self.events)?;
+        between("dataset.ticket_types", self.ticket_types.into(), 1, limits::TICKET_TYPES_MAX.into())?;
+        between("dataset.stock.max", self.stock.max, 1, limits::STOCK_MAX)?;
+        if self.stock.min > self.stock.max {
+            let max = self.stock.max;
+            return Err(
+                Problem::new("dataset.stock.min", format!("{} is more than `max`, which is {max}", self.stock.min)).range("0 to `max`")
+            );
+        }
+        if let Some(tickets) = self.tickets {
+            between("dataset.tickets", tickets, 1, limits::STOCK_MAX)?;
+            if self.scarce().events > 0 {
+                let problem = Problem::new("dataset.scarce_events", "these events would add tickets to the exact total of dataset.tickets");
+                return Err(problem.help("remove this setting, or use dataset.stock instead of dataset.tickets"));
+            }
+        }
+        self.price.map(Prices::in_cents).transpose()?;
+        self.popularity.check("dataset.popularity")
+    }
+
     /// The headings that the user has set, which may be none.
     pub fn column_names(&self) -> ColumnNames {
         self.columns.as_deref().cloned().unwrap_or_default()
@@ -126,6 +150,14 @@ pub enum Popularity {
 }
 
 impl Popularity {
+    /// The relative weight of the item at this position, counted from 0.
+    pub fn weight(self, position: usize) -> f64 {
+        match self {
+            Self::Zipf(exponent) => (position as f64 + 1.0).powf(-exponent),
+            Self::Uniform => 1.0,
+        }
+    }
+
     /// Whether its exponent is one, for the setting at this path.
     pub fn check(self, path: &str) -> Checked {
         match self {

@@ -23,9 +23,6 @@ use crate::shop::json;
 /// Words shorter than this are not searched for.
 const WORD_LETTERS_MIN: usize = 3;
 
-/// Bytes of the longest value, just below what etcd takes in one request by default (`--max-request-bytes`).
-const VALUE_BYTES_MAX: usize = 1_500_000;
-
 /// The type or location of an event for which the catalogue gives none. Every event must be in both indexes.
 const UNSPECIFIED: &str = "unspecified";
 
@@ -129,25 +126,25 @@ impl Dataset {
     /// Makes a shop under the prefix of `keys`.
     ///
     /// # Errors
-    /// When it would have no users, events, ticket types or stock, or more ticket types than there are names for.
+    /// When `spec` is outside the limits of a shop, or its catalogue has not been read.
     pub fn generate(spec: &types::Dataset, seed: u64, keys: &Keyspace) -> Result<Self, DatasetError> {
-        check(spec)?;
+        spec.check().map_err(|problem| DatasetError::Unsuitable(format!("{}: {}", problem.path, problem.message)))?;
         let mut entries = Vec::new();
         let weights = spec.listing().into_iter().flat_map(|listing| &listing.events).filter_map(|event| event.popularity).collect();
         let mut catalogue = Catalogue { weights, scarce: spec.scarce().events as usize, ..Catalogue::default() };
         let words = if spec.catalogue.is_some() { words_as_typed } else { words };
         for index in 0..spec.users {
             let (name, user) = user(seed, index);
-            entries.push(entry(keys.user(&name), &user)?);
+            entries.push(entry(keys.user(&name), &user));
             catalogue.users.push(name);
         }
         // The ids of the events by the key of the index that leads to them.
         let mut indexes: BTreeMap<Blob, Vec<String>> = BTreeMap::new();
         for (event, record) in events(seed, spec)? {
-            entries.push(entry(keys.event(&event.id), &record)?);
+            entries.push(entry(keys.event(&event.id), &record));
             for ticket in &event.kinds {
                 let value = Ticket { total_quantity: ticket.total, current_quantity: ticket.total, price: ticket.price };
-                entries.push(entry(keys.ticket(&event.id, &ticket.kind), &value)?);
+                entries.push(entry(keys.ticket(&event.id, &ticket.kind), &value));
             }
             let found_by_words = words(&record).into_iter().map(|word| keys.search_text(word));
             for key in found_by_words.chain([keys.search_type(&record.kind), keys.search_location(&record.location)]) {
@@ -162,36 +159,15 @@ impl Dataset {
                 Some(ShopKey::SearchText(word)) => catalogue.words.push(word.to_owned()),
                 _ => {}
             }
-            entries.push(entry(key, &events)?);
+            entries.push(entry(key, &events));
         }
         entries.sort_unstable_by(|left, right| left.key.cmp(&right.key));
         Ok(Self { spec: spec.clone(), seed, keys: keys.clone(), entries: entries.into(), catalogue: Arc::new(catalogue) })
     }
 }
 
-fn check(spec: &types::Dataset) -> Result<(), DatasetError> {
-    let unsuitable = |what: String| Err(DatasetError::Unsuitable(what));
-    if spec.users == 0 || spec.events == 0 || spec.ticket_types == 0 {
-        return unsuitable("a shop needs at least one user, one event and one ticket type".to_owned());
-    }
-    if usize::from(spec.ticket_types) > TICKET_TYPES.len() {
-        return unsuitable(format!("there are names for {} ticket types, not for {}", TICKET_TYPES.len(), spec.ticket_types));
-    }
-    if spec.stock.min > spec.stock.max {
-        return unsuitable(format!("the smallest stock ({}) is above the largest ({})", spec.stock.min, spec.stock.max));
-    }
-    Ok(())
-}
-
-fn entry(key: Blob, value: &impl serde::Serialize) -> Result<Entry, DatasetError> {
-    let value = json(value);
-    if value.len() > VALUE_BYTES_MAX {
-        let (key, bytes) = (key.to_text(), value.len());
-        // Only an index grows with the shop: the shop keeps all events of a word under one key.
-        let message = format!("the key {key} would have {bytes} bytes, more than etcd takes ({VALUE_BYTES_MAX}); ask for fewer events");
-        return Err(DatasetError::Unsuitable(message));
-    }
-    Ok(Entry { key, value })
+fn entry(key: Blob, value: &impl serde::Serialize) -> Entry {
+    Entry { key, value: json(value) }
 }
 
 /// The name of a dataset's user. A clean-up recognises users by it, so it must never change for a seed.

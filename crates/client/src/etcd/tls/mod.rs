@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
+use ticketcd_history::bounded;
 use ticketcd_history::io_reason;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::ResolvesClientCert;
@@ -188,8 +189,11 @@ fn identity(security: &Security) -> Result<Option<Arc<CertifiedKey>>, Credential
     Ok(Some(Arc::new(CertifiedKey::new(chain, loaded))))
 }
 
+/// A system's whole bundle of authorities has less than a tenth of this.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
 fn read(path: &Path) -> Result<Vec<u8>, CredentialError> {
-    fs::read(path).map_err(|error| CredentialError::Unreadable { path: path.to_owned(), reason: io_reason(&error) })
+    bounded::read(path, FILE_BYTES_MAX).map_err(|error| CredentialError::Unreadable { path: path.to_owned(), reason: io_reason(&error) })
 }
 
 /// Every certificate of a file, whatever else is in it.

@@ -10,6 +10,7 @@ use std::io::BufRead;
 
 use self::builder::Builder;
 use super::register::Registers;
+use ticketcd_history::bounded;
 use ticketcd_history::io_reason;
 
 /// The process that injects Jepsen's faults. What it does is no operation on a register, so its lines are skipped.
@@ -66,6 +67,9 @@ impl Function {
     }
 }
 
+/// A line has one operation. A whole history on one line would otherwise be held in memory.
+const LINE_BYTES_MAX: u64 = 16 << 20;
+
 /// Reads a file. `add` adds a line, given with its number, to the history; `expected` is what an operation looks like.
 fn read_lines(
     input: impl BufRead,
@@ -73,7 +77,7 @@ fn read_lines(
     mut add: impl FnMut(&mut Builder, u64, &[u8]) -> Result<(), ImportError>,
 ) -> Result<Registers, ImportError> {
     let mut builder = Builder::default();
-    for (number, line) in (1..).zip(input.split(b'\n')) {
+    for (number, line) in (1..).zip(bounded::lines(input, LINE_BYTES_MAX)) {
         builder.line = number;
         let line = line.map_err(|error| builder.error(format!("cannot read the file: {}", io_reason(&error))))?;
         // Such a file would be read as a single line, and could pass on its first operation alone.

@@ -2,13 +2,15 @@
 
 use std::any::Any;
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
+use ticketcd_base::settings::limits::FILE_BYTES_MAX;
 use ticketcd_client::etcd::known_members::KnownMembers;
 use ticketcd_client::etcd::quorum::{QuorumGuard, UsedMember};
 use ticketcd_client::etcd::{Client, ClientError, Security, variables};
+use ticketcd_history::bounded;
 use ticketcd_history::io_reason;
 use ticketcd_history::left_out::LeftOutMember;
 use ticketcd_history::run_info::EtcdInfo;
@@ -256,9 +258,10 @@ pub fn password(user: &str, file: Option<&Path>) -> Result<String, ExternalError
             .ok_or_else(|| ExternalError(format!("no password for user {user:?}: set ETCDCTL_PASSWORD, or pass --password-file")));
     };
     let unreadable = |error| ExternalError(format!("cannot read {}: {}", path.display(), io_reason(&error)));
-    let mut line = String::new();
-    BufReader::new(fs::File::open(path).map_err(unreadable)?).read_line(&mut line).map_err(unreadable)?;
-    let password = line.trim_end_matches(['\r', '\n']);
+    let first = bounded::lines(BufReader::new(fs::File::open(path).map_err(unreadable)?), FILE_BYTES_MAX).next();
+    let line = String::from_utf8(first.transpose().map_err(unreadable)?.unwrap_or_default());
+    let line = line.map_err(|error| unreadable(std::io::Error::other(error)))?;
+    let password = line.trim_end_matches('\r');
     secrets::add(variables::PASSWORD, password);
     Ok(password.to_owned())
 }
