@@ -58,7 +58,7 @@ pub(super) fn list(scenarios: &[Embedded]) -> Result<String, Failure> {
 /// The operations of each workload that have latency metrics.
 const OPERATIONS: [(&str, &str); 7] = [
     ("shop", "purchase, purchase.sold, search, orders, revenue, past_revenue, seat_map, cancel, board, range_guard"),
-    ("kv", "put, range, txn, list, keep_alive, grant, renew"),
+    ("kv", "put, range, txn, list, delete, keep_alive, grant, renew"),
     ("kubernetes", "get, list, watch, create, update, delete, event"),
     ("api", "put, range, txn, delete, watch, lease, invalid"),
     ("coordination", "lock, acquire, election, lease"),

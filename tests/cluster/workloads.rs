@@ -5,10 +5,10 @@ use std::path::Path;
 
 use serde_json::Value;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::CallOutcome;
+use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
-use ticketcd_history::request::{Request, ResponseBody, TxnOp};
+use ticketcd_history::request::{Request, Response, ResponseBody, TxnOp};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::check_run;
@@ -129,6 +129,31 @@ fn assert_stale_read_is_detected(run: &Path) {
 fn evidence(result: &Value, check: &str, name: &str) -> u64 {
     let check = result["checks"].as_array().unwrap().iter().find(|finding| finding["name"] == check).unwrap();
     check["evidence"][name].as_u64().unwrap()
+}
+
+#[test]
+fn reads_return_only_counts_or_only_keys_if_asked_to() {
+    for (option, keys) in [("count_only", 0), ("keys_only", 25)] {
+        let directory = tempfile::tempdir().unwrap();
+        let load = format!("buyers = 2\nworkload.kv = {{ only = 'list', key_space_size = 25, {option} = true }}\n");
+        assert!(passed(&run(directory.path(), Until::Operations(20), &load)).contains(&"reads"));
+        let events = HistoryReader::open(&RunDir::new(directory.path().join("run")).history()).unwrap().map(Result::unwrap);
+        let lists = events.filter_map(|event| match event {
+            Event::Return(Return { outcome: CallOutcome::Ok(Response { body: ResponseBody::Range(found), .. }), .. }) => Some(found),
+            _ => None,
+        });
+        let bare = lists.filter(|found| found.count == 25 && found.kvs.len() == keys && found.kvs.iter().all(|kv| kv.value.is_empty()));
+        assert!(bare.count() >= 20, "{option}");
+    }
+}
+
+#[test]
+fn deletions_remove_their_keys_and_those_that_find_none_are_counted() {
+    let directory = tempfile::tempdir().unwrap();
+    let load = "buyers = 2\nworkload.kv = { only = 'delete', key_space_size = 30, sequential_keys = true }\nwarm_up = '0s'\n";
+    let result = run(directory.path(), Until::Operations(50), load);
+    assert_eq!(result["load"]["deletions"], serde_json::json!({ "all": 50, "missed": 20 }));
+    ticketcd(&["check"]).arg(directory.path().join("run")).run().expect_unwrapped("20 of 50 found no key");
 }
 
 #[test]

@@ -48,7 +48,7 @@ impl SizeScope<'_> {
 
     /// Checks a response with this many keys, each of which takes `bytes_per_key`. The setting `key` limits their number.
     pub fn check_response(&self, key: &str, keys: u64, bytes_per_key: u64, bytes_max: u64) -> Checked {
-        let keys_max = bytes_max / bytes_per_key;
+        let keys_max = bytes_max / bytes_per_key.max(1);
         if keys <= keys_max {
             return Ok(());
         }

@@ -18,7 +18,7 @@ use ticketcd_client::etcd::audit::successor;
 use ticketcd_client::etcd::{RecordingClient, Watches};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Put, Range, Request, ResponseBody, Txn, TxnOp, get, put};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody, Txn, TxnOp, delete, get, put};
 use ticketcd_history::{Blob, Nanos};
 use ticketcd_model::Keyspace;
 
@@ -57,8 +57,8 @@ struct KvWorker {
     client: RecordingClient,
     rng: ChaCha8Rng,
     values: Values,
-    /// The key of this worker's latest put, which may have been part of a transaction.
-    last_put_key: Option<Blob>,
+    /// The key of this worker's latest put or deletion, which may have been part of a transaction.
+    last_written_key: Option<Blob>,
 }
 
 impl KvWorkload {
@@ -79,7 +79,7 @@ impl KvWorkload {
         }
     }
 
-    /// Writes every key once, in batches, so that range requests find something. A load without range requests needs no initial keys.
+    /// Writes every key once, in batches, so that reads and deletions find something. Other loads need no initial keys.
     async fn write_initial_keys(&self, seeder: &mut Seeder<'_>) -> Result<(), SeedError> {
         let KvSettings { key_size, val_size, .. } = self.settings;
         let key_count = self.settings.initial_key_count();
@@ -110,6 +110,11 @@ impl KvWorkload {
         Range { key: self.keys.key("0"), range_end: self.keys.meta(""), ..Range::default() }
     }
 
+    /// Makes a read return as much as the settings ask for.
+    fn read_of(&self, range: Range) -> Range {
+        Range { count_only: self.settings.count_only, keys_only: self.settings.keys_only, ..range }
+    }
+
     /// Builds a put of a new value to the key with this number.
     fn put_unique_value(&self, number: u64, values: &mut Values) -> Put {
         put(self.key(number), values.next_unique())
@@ -137,7 +142,7 @@ impl ActiveWorkload for KvWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let rng = stream(self.seed, "choices", number);
         let values = Values::for_load_worker(number, self.settings.val_size);
-        Box::new(KvWorker { client: client.reading(self.settings.read), shared: self, rng, values, last_put_key: None })
+        Box::new(KvWorker { client: client.reading(self.settings.read), shared: self, rng, values, last_written_key: None })
     }
 
     /// Creates the leases first, so that the watchers do not receive their keys.
@@ -164,32 +169,41 @@ impl ActiveWorkload for KvWorkload {
 }
 
 impl KvWorker {
-    /// Builds a request on random keys: a range of `limit` keys, a transaction that puts `txn_ops` consecutive keys, or a single put.
+    /// Builds a request on random keys: a range of `limit` keys, a transaction that puts `txn_ops` consecutive keys, a deletion or a put.
     fn random_request(&mut self, purpose: Purpose) -> Request {
-        let Self { shared, rng, values, last_put_key, .. } = self;
+        let Self { shared, rng, values, last_written_key, .. } = self;
         let settings = &shared.settings;
         match purpose {
             Purpose::Range => {
                 let first = range_start(shared.sample_key_number(1, rng), settings);
                 let range_end = shared.range_end(first + u64::from(settings.limit));
-                Request::Range(Range { key: shared.key(first), range_end, limit: settings.limit.into(), ..Range::default() })
+                Request::Range(shared.read_of(Range {
+                    key: shared.key(first),
+                    range_end,
+                    limit: settings.limit.into(),
+                    ..Range::default()
+                }))
             }
             Purpose::Txn => {
                 let first = shared.sample_key_number(settings.txn_ops, rng);
-                *last_put_key = Some(shared.key(first));
+                *last_written_key = Some(shared.key(first));
                 let numbers = (0..u64::from(settings.txn_ops)).map(|offset| (first + offset) % u64::from(settings.key_space_size));
                 let puts = numbers.map(|number| TxnOp::Put(shared.put_unique_value(number, values))).collect();
                 Request::Txn(Txn { success: puts, ..Txn::default() })
             }
+            Purpose::Delete => {
+                let key = last_written_key.insert(shared.key(shared.sample_key_number(1, rng)));
+                Request::Delete(delete(get(key.clone())))
+            }
             _ => {
                 let put = shared.put_unique_value(shared.sample_key_number(1, rng), values);
-                *last_put_key = Some(put.key.clone());
+                *last_written_key = Some(put.key.clone());
                 Request::Put(put)
             }
         }
     }
 
-    /// Sends the one request of a plain put, range or transaction. Returns whether it succeeded.
+    /// Sends the one request of a plain put, range, transaction or deletion. Returns whether it succeeded.
     async fn send_random_request(&mut self, purpose: Purpose) -> bool {
         let request = self.random_request(purpose);
         let outcome = match purpose {
@@ -202,14 +216,14 @@ impl KvWorker {
 
     /// Grants a lease and puts its key. The grant is also timed by itself. Returns whether both requests succeeded.
     async fn put_with_lease(&mut self, terms: LeaseTerms) -> bool {
-        let Self { shared, client, values, last_put_key, .. } = self;
+        let Self { shared, client, values, last_written_key, .. } = self;
         let Some(leases) = shared.leases.get() else { return false };
         let sent = client.sink().now();
         let granted = Lease::granted(call_etcd(client, Purpose::Grant, Lease::request(terms)).await, sent);
         record_operation_end(client, Purpose::Grant, sent, sent, granted.is_ok()).await;
         let Ok(lease) = granted else { return false };
         let put = leases.put_with(lease, terms, values.next_unique());
-        *last_put_key = Some(put.key.clone());
+        *last_written_key = Some(put.key.clone());
         let is_written = matches!(call_etcd(client, Purpose::Put, Request::Put(put)).await, CallOutcome::Ok(_));
         // An application would not keep a lease alive after its put has failed.
         if is_written {
@@ -228,7 +242,7 @@ impl KvWorker {
 
     /// Reads every key, in one response or page by page. Returns whether all requests succeeded.
     async fn list(&mut self) -> bool {
-        let mut range = Range { limit: self.shared.settings.page_size.into(), ..self.shared.all_keys() };
+        let mut range = self.shared.read_of(Range { limit: self.shared.settings.page_size.into(), ..self.shared.all_keys() });
         loop {
             let CallOutcome::Ok(response) = self.client.read(Purpose::List, Request::Range(range.clone())).await else { return false };
             let ResponseBody::Range(page) = response.body else { return false };
@@ -262,10 +276,10 @@ impl Worker for KvWorker {
         })
     }
 
-    /// Reads back the key of the last put before closing, because a write-only load would never show that its writes can be read.
+    /// Reads back the key of the last write before closing, because a write-only load would never show that its writes can be read.
     fn close(mut self: Box<Self>) -> Pending<'static, ()> {
         Box::pin(async move {
-            if let Some(key) = self.last_put_key.take() {
+            if let Some(key) = self.last_written_key.take() {
                 call_etcd(&mut self.client, Purpose::Range, Request::Range(get(key))).await;
             }
             self.client.close().await;

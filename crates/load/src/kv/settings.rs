@@ -1,5 +1,6 @@
 //! The settings of the workload `kv`.
 
+use std::ops::Not;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -53,6 +54,9 @@ pub struct KvSettings {
     /// Weight of lists. A list reads every key of the workload, as `etcdctl get --prefix` does. The keys are written before the load starts.
     #[serde(skip_serializing_if = "is_zero")]
     pub list: u32,
+    /// Weight of deletions of single keys, as in `etcdctl del`. The keys are written before the load starts, and only puts bring them back.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub delete: u32,
     /// Weight of keep-alives, as in `benchmark lease-keepalive`. Each one renews a lease that is sampled from `leases`.
     #[serde(skip_serializing_if = "is_zero")]
     pub keep_alive: u32,
@@ -75,6 +79,12 @@ pub struct KvSettings {
     /// Number of consecutive keys that a range request reads, starting at a sampled key. If the key space is no larger than this,
     /// the request reads every key. The response must not exceed 64 MiB.
     pub limit: u32,
+    /// Make range requests and lists return only the number of keys, as in `benchmark range --count-only`.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub count_only: bool,
+    /// Make range requests and lists return the keys without their values, as in `benchmark range --keys-only`.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub keys_only: bool,
     /// Consistency of range requests and lists.
     pub read: ReadMode,
     /// Maximum number of keys in each response to a list. All pages are read at the revision of the first one. With 0, a list is a single
@@ -116,16 +126,19 @@ pub enum KvOperation {
     Txn,
     /// Read every key.
     List,
+    /// Delete one key.
+    Delete,
     /// Renew a lease.
     KeepAlive,
 }
 
 impl KvOperation {
-    const ALL: [(Self, &str, Purpose); 5] = [
+    const ALL: [(Self, &str, Purpose); 6] = [
         (Self::Put, "put", Purpose::Put),
         (Self::Range, "range", Purpose::Range),
         (Self::Txn, "txn", Purpose::Txn),
         (Self::List, "list", Purpose::List),
+        (Self::Delete, "delete", Purpose::Delete),
         (Self::KeepAlive, "keep_alive", Purpose::KeepAlive),
     ];
 }
@@ -164,6 +177,7 @@ impl Default for KvSettings {
             range: 0,
             txn: 0,
             list: 0,
+            delete: 0,
             keep_alive: 0,
             only: None,
             key_size: 8,
@@ -173,6 +187,8 @@ impl Default for KvSettings {
             popularity: Popularity::Uniform,
             txn_ops: 1,
             limit: 1,
+            count_only: false,
+            keys_only: false,
             read: ReadMode::Linearizable,
             page_size: 0,
             watchers: None,
@@ -195,9 +211,10 @@ impl KvSettings {
         if self.has(KvOperation::Txn) { self.txn_ops } else { 1 }
     }
 
-    /// How many keys are written before the load: all of them if the load has range requests or lists, and otherwise none.
+    /// How many keys are written before the load: all of them if the load has range requests, lists or deletions, and otherwise none.
     pub(super) fn initial_key_count(&self) -> u32 {
-        if self.has(KvOperation::Range) || self.has(KvOperation::List) { self.key_space_size } else { 0 }
+        let needs_keys = [KvOperation::Range, KvOperation::List, KvOperation::Delete].into_iter().any(|operation| self.has(operation));
+        if needs_keys { self.key_space_size } else { 0 }
     }
 
     /// The weight of an operation, taking `only` into account.
@@ -208,6 +225,7 @@ impl KvSettings {
             (None, KvOperation::Range) => self.range,
             (None, KvOperation::Txn) => self.txn,
             (None, KvOperation::List) => self.list,
+            (None, KvOperation::Delete) => self.delete,
             (None, KvOperation::KeepAlive) => self.keep_alive,
         }
     }
@@ -262,6 +280,11 @@ impl KvSettings {
         if self.watch.is_some() && self.watchers.is_none() {
             return problem("this setting has no effect, because there are no watchers", &format!("set {path}.watchers"));
         }
+        if self.watcher_count() > 0 && self.has(KvOperation::Delete) {
+            let problem =
+                Problem::new(format!("{path}.watchers"), "watchers time only puts, so their figures would leave out the deletions");
+            return Err(problem.help("measure the two in separate runs"));
+        }
         if self.watch == Some(WatchScope::Key) && self.put_ttl.is_some() {
             return problem(
                 "with put_ttl every put writes a new key, which no watcher of a single key would see",
@@ -299,6 +322,28 @@ impl KvSettings {
         if self.page_size == 0 { keys } else { keys.min(self.page_size.into()) }
     }
 
+    /// What a response to a read has of a key and its value, which take this many bytes in full.
+    fn returned_bytes(&self, in_full: u64) -> u64 {
+        if self.count_only {
+            0
+        } else if self.keys_only {
+            in_full - u64::from(self.val_size)
+        } else {
+            in_full
+        }
+    }
+
+    fn check_reads(&self, path: &str) -> Checked {
+        let (key, message) = if self.count_only && self.keys_only {
+            ("keys_only", "this setting has no effect, because count_only returns no keys")
+        } else if self.count_only && self.page_size > 0 {
+            ("page_size", "this setting has no effect, because a count has no pages")
+        } else {
+            return Ok(());
+        };
+        Err(Problem::new(format!("{path}.{key}"), message).help("remove one of the two"))
+    }
+
     pub(super) fn bytes_per_key(&self) -> u64 {
         u64::from(self.key_size) + u64::from(self.val_size) + OVERHEAD_BYTES
     }
@@ -333,6 +378,7 @@ impl WorkloadSettings for KvSettings {
             let message = format!("each of the {} writes of a transaction needs a different key", self.txn_ops);
             return Err(Problem::new(path_of("txn_ops"), message).help("set key_space_size to at least as many"));
         }
+        self.check_reads(path)?;
         self.check_watchers(path)?;
         self.check_leases(path)?;
         between(&path_of("page_size"), self.page_size, 0, limits::KEYS_MAX)
@@ -344,10 +390,11 @@ impl WorkloadSettings for KvSettings {
             scope.check_request("txn_ops", self.txn_ops, self.key_size + self.val_size)?;
         }
         if self.has(KvOperation::Range) {
-            scope.check_response("limit", self.limit.min(self.key_space_size).into(), self.val_size.into(), RESPONSE_BYTES_MAX)?;
+            let each = self.returned_bytes(if self.keys_only { self.bytes_per_key() } else { self.val_size.into() });
+            scope.check_response("limit", self.limit.min(self.key_space_size).into(), each, RESPONSE_BYTES_MAX)?;
         }
         if self.has(KvOperation::List) {
-            scope.check_response("page_size", self.keys_per_list_response(), self.bytes_per_key(), LIST_BYTES_MAX)?;
+            scope.check_response("page_size", self.keys_per_list_response(), self.returned_bytes(self.bytes_per_key()), LIST_BYTES_MAX)?;
         }
         Ok(())
     }
@@ -363,6 +410,7 @@ impl WorkloadSettings for KvSettings {
     fn needs(&self) -> Vec<Feature> {
         let mut needs = vec![Feature::Transactions];
         needs.extend((self.read == ReadMode::Serializable).then_some(Feature::SerializableReads));
+        needs.extend(self.has(KvOperation::Delete).then_some(Feature::DeleteRange));
         needs.extend(self.has_leases().then_some(Feature::Leases));
         needs
     }
@@ -397,10 +445,13 @@ impl WorkloadSettings for KvSettings {
         };
         let listed = if self.has(KvOperation::List) { self.keys_per_list_response() } else { 0 };
         let ranged = if self.has(KvOperation::Range) { self.limit.min(self.key_space_size) } else { 0 };
-        let writes_max = if self.has(KvOperation::Txn) { self.txn_ops } else { self.has(KvOperation::Put).into() };
+        let writes_max =
+            if self.has(KvOperation::Txn) { self.txn_ops } else { (self.has(KvOperation::Put) || self.has(KvOperation::Delete)).into() };
+        // A deletion adds a tombstone.
+        let tombstones = fraction(KvOperation::Delete) * (write_bytes - u64::from(self.val_size)) as f64;
         Ok(Footprint {
             space: Space {
-                bytes: Amount::growing(initial_keys * write_bytes as f64, writes * write_bytes as f64),
+                bytes: Amount::growing(initial_keys * write_bytes as f64, writes * write_bytes as f64 + tombstones),
                 operation_bytes_max: operation_bytes_max(u64::from(writes_max) * write_bytes, write_bytes),
                 request_bytes: u64::from(writes_max.max(1)) * write_bytes,
                 keys: Amount::growing(initial_keys, writes).adding_at_most(new_keys_max),
@@ -408,7 +459,7 @@ impl WorkloadSettings for KvSettings {
             },
             leases: Leases { expiring: leases(false), renewed: leases(true) },
             watches: self.watcher_count(),
-            read_bytes: listed.max(ranged.into()) * write_bytes,
+            read_bytes: listed.max(ranged.into()) * self.returned_bytes(write_bytes),
             blocked: Blocked::None,
         })
     }
@@ -483,6 +534,12 @@ mod tests {
         assert_eq!(refused(|kv| (kv.only, kv.put_ttl) = (Some(KvOperation::Range), Some(Span::seconds(5)))), "kv.put_ttl");
         assert_eq!(refused(|kv| kv.lease_ttl = Some(Span::seconds(5))), "kv.lease_ttl");
         assert_eq!(refused(|kv| kv.renew = Some(true)), "kv.renew");
+        assert_eq!(refused(|kv| (kv.delete, kv.watchers) = (1, Some(5))), "kv.watchers");
+        assert_eq!(refused(|kv| (kv.count_only, kv.keys_only) = (true, true)), "kv.keys_only");
+        assert_eq!(refused(|kv| (kv.count_only, kv.page_size) = (true, 5)), "kv.page_size");
+        let keys_of_large_values =
+            KvSettings { list: 1, keys_only: true, key_space_size: 1_000, val_size: 100_000, ..KvSettings::default() };
+        assert!(keys_of_large_values.check_sizes(&scope(None)).is_ok());
         assert_eq!(refused(|kv| (kv.list, kv.val_size) = (1, 100_000)), "kv.page_size");
         assert_eq!(refused(|kv| (kv.range, kv.limit, kv.val_size) = (1, 100, 1_000_000)), "kv.limit");
         assert!(KvSettings { range: 1, limit: 66, val_size: 1_000_000, ..KvSettings::default() }.check_sizes(&scope(None)).is_ok());
@@ -504,7 +561,7 @@ mod tests {
     fn one_setting_selects_a_single_operation_and_what_it_needs() {
         let only = |operation| KvSettings { only: Some(operation), put: 70, range: 20, key_space_size: 50, ..KvSettings::default() };
         let keep_alives = only(KvOperation::KeepAlive);
-        assert_eq!(keep_alives.weights(), [("put", 0), ("range", 0), ("txn", 0), ("list", 0), ("keep_alive", 1)]);
+        assert_eq!(keep_alives.weights(), [("put", 0), ("range", 0), ("txn", 0), ("list", 0), ("delete", 0), ("keep_alive", 1)]);
         assert_eq!((keep_alives.main_operation(), keep_alives.population_size(8), keep_alives.initial_key_count()), ("keep_alive", 8, 0));
         let lists = only(KvOperation::List);
         assert_eq!((lists.population_size(8), lists.initial_key_count()), (0, 50));

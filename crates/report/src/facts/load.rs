@@ -12,6 +12,7 @@ use crate::deciding::statement::{most_often, web_shop};
 use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::background::BackgroundResult;
 use crate::measuring::connections::ConnectionsResult;
+use crate::measuring::deletions::DeletionsResult;
 use crate::measuring::failure_causes::{FailureCause, FailureGroup};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::latency::grants_per_second;
@@ -124,6 +125,8 @@ pub(crate) struct Details<'run> {
     pub(crate) grants_per_second: Option<f64>,
     /// None if no compare failed.
     pub(crate) attempts: Option<AttemptsResult>,
+    /// None unless many deletions found no key.
+    pub(crate) deletions: Option<DeletionsResult>,
     pub(crate) background: Option<BackgroundResult>,
     pub(crate) pinning: Option<Pinning>,
     pub(crate) connections: Option<ConnectionsResult>,
@@ -308,6 +311,7 @@ impl<'run> Facts<'run> {
             keys_per_second: load.keys_per_second,
             grants_per_second: grants_per_second(&result.latency, &Period::Steady),
             attempts: load.attempts.filter(|attempts| attempts.failed_compares > 0),
+            deletions: load.missed_deletions(),
             background: load.background,
             pinning: load.members,
             connections: load.connections,

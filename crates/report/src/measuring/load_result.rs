@@ -9,6 +9,7 @@ use ticketcd_history::annotation::RejectionCause;
 use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::background::BackgroundResult;
 use crate::measuring::connections::ConnectionsResult;
+use crate::measuring::deletions::DeletionsResult;
 use crate::measuring::drivers::{INTERRUPTED_SHARE_MAX, Interruption};
 use crate::measuring::failure_causes::FailureGroup;
 use crate::measuring::failure_tally::FailureTally;
@@ -103,6 +104,9 @@ pub struct LoadResult {
     /// How often compare-and-swap transactions failed their compares; none if the load sent none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<AttemptsResult>,
+    /// How many deletions found no key; none if the load sent no `DeleteRange` request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletions: Option<DeletionsResult>,
     /// Purchase transactions that were sent again because they had got no response. Each copy counts.
     pub resent_transactions: u64,
     /// The requests of the background clients, if there were any. No other figure here includes them.
@@ -156,6 +160,11 @@ pub struct LoadResult {
 }
 
 impl LoadResult {
+    /// The deletions, if at least one operation in twenty was a deletion that found no key.
+    pub(crate) fn missed_deletions(&self) -> Option<DeletionsResult> {
+        self.deletions.filter(|deletions| deletions.missed > 0 && deletions.missed.saturating_mul(20) >= self.achieved)
+    }
+
     /// Whether one buyer placed all orders, one after the other, so that none could race with another.
     pub(crate) fn has_one_buyer(&self) -> bool {
         self.fairness.buyers_tried == 1 && self.in_flight_peak.is_some_and(|peak| peak.orders <= 1)

@@ -24,6 +24,7 @@ pub mod configurations;
 pub mod connections;
 pub mod coverage;
 pub mod coverage_points;
+pub mod deletions;
 pub(crate) mod delivery;
 pub mod disk_latency;
 pub mod distribution;

@@ -24,6 +24,7 @@ use crate::measuring::calls::{CallStep, OpenCalls};
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
 use crate::measuring::connections::Connections;
 use crate::measuring::coverage::Reliance;
+use crate::measuring::deletions::DeletionsResult;
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::downtime::Downtime;
 use crate::measuring::emergency_stop::Breach;
@@ -99,6 +100,7 @@ pub struct Statistics {
     pub(crate) deliveries: Deliveries,
     pub(crate) connections: Connections,
     attempts: Attempts,
+    deletions: DeletionsResult,
     resends: Resends,
     /// The load generator's own counts, recorded about once a second.
     pub(crate) load: Spool<LoadSample>,
@@ -160,6 +162,7 @@ impl Statistics {
         self.outages.observe(event, step.as_ref(), &self.timeline);
         self.concurrency.observe(event, step.as_ref());
         self.attempts.observe(event, step.as_ref());
+        self.deletions.observe(step.as_ref());
         if let Some(step) = &step {
             self.resends.observe(step);
         }
@@ -448,6 +451,7 @@ impl Statistics {
             failed_share: (of_shares.ended() > 0).then(|| of_shares.failed() as f64 / of_shares.ended() as f64),
             unknown_operations: self.unknown_operations,
             attempts: self.attempts.result(),
+            deletions: (self.deletions.all > 0).then_some(self.deletions),
             resent_transactions: self.resends.count,
             errors: self.errors.most_frequent(),
             failures: self.failed_operations.groups(&self.timeline),

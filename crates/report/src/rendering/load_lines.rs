@@ -9,6 +9,7 @@ use crate::facts::Facts;
 use crate::facts::diagnosis::Disturbance;
 use crate::facts::load::{Afterwards, Concurrency, Failures, Offer, Outcomes, Pinned, Throughput};
 use crate::measuring::attempts::AttemptsResult;
+use crate::measuring::deletions::DeletionsResult;
 use crate::measuring::latency::{LatencyLine, Statistic};
 use crate::measuring::statistics::{FairnessResult, WarmUpResult};
 use crate::numbers::{count, counted, counted_were, list, nonzero_counts, percent, precise_percent, rate, sale_length, seconds, tenths};
@@ -143,6 +144,7 @@ fn add_speed(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
     if let Some(line) = facts.main_latency().filter(|_| facts.has_main_operation()) {
         lines.add("Latency", latency(line));
     }
+    lines.add("Deletions", details.deletions.filter(|_| facts.has_main_operation()).map(missed_deletions));
     lines.add("Staged", facts.is_staged().then(|| STAGED.to_owned()));
     lines.add("Afterwards", facts.afterwards().filter(is_news).as_ref().map(afterwards));
     lines.add("Background", details.background.map(|background| background.sentence()));
@@ -312,6 +314,10 @@ fn afterwards(after: &Afterwards) -> String {
         parts.push(counted(after.shed, "shed operation"));
     }
     format!("{} with nothing to sell: {}", sale_length(after.seconds), list(parts.iter(), "and"))
+}
+
+fn missed_deletions(DeletionsResult { all, missed }: DeletionsResult) -> String {
+    format!("{} of {} found no key, which takes etcd less work", count(missed), count(all))
 }
 
 fn attempts(attempts: AttemptsResult) -> String {

@@ -22,6 +22,7 @@ const WEIGHTS: &[&str] = &[
     "load.workload.kv.only",
     "load.workload.kv.put",
     "load.workload.kv.range",
+    "load.workload.kv.delete",
     "load.workload.kv.txn",
     "load.workload.kv.list",
     "load.workload.kubernetes.list",
@@ -230,14 +231,14 @@ pub(super) static KV_WEIGHTS: Need = Need {
 };
 
 pub(super) static KV_CHOSEN_KEYS: Need = Need {
-    holds: |scenario, _| sends(scenario, &["put", "txn", "range", "keep_alive"]),
+    holds: |scenario, _| sends(scenario, &["put", "txn", "range", "delete", "keep_alive"]),
     keys: WEIGHTS,
     lack: "a list reads every key",
     remedy: "remove it, or give another operation a weight",
 };
 
 pub(super) static KV_WRITES: Need = Need {
-    holds: |scenario, _| sends(scenario, &["put", "txn"]),
+    holds: |scenario, _| sends(scenario, &["put", "txn", "delete"]),
     keys: WEIGHTS,
     lack: "the load writes no keys",
     remedy: "give `put` or `txn` a weight, or remove this setting",

@@ -213,6 +213,9 @@ pub struct MatrixRow {
     /// Whether its variant's strategy is unsafe by design.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unsafe: bool,
+    /// Whether many of its operations were deletions that found no key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_missed_deletions: bool,
     /// What decided when an operation started, if that was recorded.
     pub load_model: Option<LoadModel>,
     /// Whether its rate had settled, if its load was meant to be constant.
@@ -359,6 +362,7 @@ impl MatrixRow {
             disturbed_share: disturbance(&result.resources, result.members.len()),
             has_violation: result.first_violation(None).is_some(),
             is_unsafe: false,
+            has_missed_deletions: result.load.missed_deletions().is_some(),
             load_model: result.load.model,
             steady_state: result.load.steady_state,
             slow_start_seconds: result.load.slow_start.map(|start| start.seconds),

@@ -103,6 +103,9 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Op
     doubts.extend(winners.clone().filter_map(|entry| unserved(entry.variant)));
     let lucky = ranked.iter().flat_map(|variant| &variant.runs).filter(|row| row.is_unsafe);
     doubts.extend(lucky.map(|row| format!("`{}` passed here, but it is unsafe by design.", row.strategy)).unique());
+    if all_runs(variants).any(|row| row.has_missed_deletions) {
+        doubts.push("Many deletions found no key, which takes etcd less work. Each run's report counts them.".to_owned());
+    }
     doubts.extend(verdicts(variants).into_iter().chain(disturbance(variants)).chain(slowdown(variants)).chain(shared_machine(variants)));
     doubts.extend(ranking.as_ref().filter(|_| ranked.len() > 1).and_then(next_step));
     let is_clear = doubts.is_empty() && (winners.count() == 1 || variants.len() == 1);

@@ -238,10 +238,11 @@ fn the_flaws_of_a_winner_are_part_of_the_answer() {
     matrix.add(MatrixRow { strategy: "batched".into(), ..matrix.rows[4].clone() });
     assert!(Choice::new(&variants(&matrix), &[], None).tone == crate::table::DOUBTFUL);
     matrix.rows.iter_mut().for_each(|row| row.figures.extend([("failed_share".to_owned(), 0.3)]));
+    matrix.rows[0].has_missed_deletions = true;
     assert_says(
         &matrix,
         "`batched` sold the most",
-        &["with `batched`, 30% of the operations failed", "unsafe by design", "settings of batched: attempts=3"],
+        &["with `batched`, 30% of the operations failed", "deletions found no key", "unsafe by design", "settings of batched: attempts=3"],
     );
 }
 
