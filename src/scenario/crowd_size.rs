@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use ticketcd_base::settings::limits::SPAN_MAX;
-use ticketcd_base::settings::types::Popularity;
 use ticketcd_base::settings::units::Share;
+use ticketcd_history::names::StrategyName;
 use ticketcd_testbed::fault::{Plan, PlannedFault};
 
 use super::Scenario;
@@ -19,6 +19,8 @@ const FANS_FOR_LAST_TICKET: f64 = 10.0;
 /// The default pace in fans per second. If all purchases of an event rewrite one counter, each event takes only the lower rate.
 const FANS_PER_SECOND: f64 = 500.0;
 const CONTESTED_FANS_PER_SECOND: f64 = 50.0;
+/// The naive strategies exist to show a race, which fans who come one by one would not provoke. A smaller crowd comes at once.
+const RACING_FANS_PER_SECOND: f64 = 2_000.0;
 
 /// An election with etcd's default timeout, and some sales after it. It does not depend on the scenario's timeout, so that a matrix can
 /// vary that timeout without changing the crowd.
@@ -47,10 +49,7 @@ impl Scenario {
     fn ticket_types(&self) -> Vec<Demand> {
         let dataset = &self.dataset;
         let events = self.events_on_sale();
-        let weight_of = |position: u32| match dataset.popularity {
-            Popularity::Zipf(exponent) => f64::from(position + 1).powf(-exponent),
-            Popularity::Uniform => 1.0,
-        };
+        let weight_of = |position: u32| dataset.popularity.weight(position as usize);
         let Some(listing) = dataset.listing() else {
             let even_stock = |tickets: u32| (f64::from(tickets) / dataset.all_types().max(1) as f64).ceil();
             let least_popular = weight_of(events.saturating_sub(1)) / (0..events.max(1)).map(weight_of).sum::<f64>();
@@ -76,7 +75,10 @@ impl Scenario {
             FANS_PER_SECOND
         };
         let crowds_per_sale = (f64::from(count) / self.operations_to_sell_out().max(1.0)).max(1.0);
-        let seconds = (f64::from(count) / rate).max(self.seconds_of_sale_for_faults() * crowds_per_sale);
+        let is_naive = matches!(StrategyName::from(self.load.strategy.name()), StrategyName::Naive | StrategyName::NaiveSeats);
+        let for_pace =
+            if is_naive && !may_be_contested { (f64::from(count) / RACING_FANS_PER_SECOND).floor() } else { f64::from(count) / rate };
+        let seconds = for_pace.max(self.seconds_of_sale_for_faults() * crowds_per_sale);
         Duration::from_secs(seconds.ceil() as u64).min(SPAN_MAX)
     }
 

@@ -99,9 +99,14 @@ impl Scenario {
 
     /// Whether the buyers' first orders are for more tickets than there are.
     pub(super) fn has_more_demand_than_stock(&self) -> bool {
+        f64::from(self.load.buyers) > self.orders_for_stock()
+    }
+
+    /// How many orders of average size buy all tickets.
+    pub(super) fn orders_for_stock(&self) -> f64 {
         let load = &self.load;
         let mean_order = f64::midpoint(1.0, load.types_max.into()) * f64::midpoint(load.quantity_min.into(), load.quantity_max.into());
-        f64::from(load.buyers) * mean_order > self.tickets_on_sale()
+        self.tickets_on_sale() / mean_order
     }
 
     fn largest_order(&self) -> f64 {

@@ -49,6 +49,7 @@ mod web_shop;
 use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
+use ticketcd_base::settings::limits::EVENTS_MAX;
 use ticketcd_history::blob::to_hex;
 use ticketcd_history::names::CheckName;
 use ticketcd_load::table::Workload;
@@ -154,6 +155,9 @@ fn load_for(
     if !source.is_users_own() {
         scenario.fit_to_crowd(&source, overrides);
     }
+    if purpose != Use::Exec {
+        scenario.fit_users_to_stock(&source, overrides);
+    }
     Ok(scenario)
 }
 
@@ -207,7 +211,13 @@ pub const HUNT_PREFIX: &str = "hunt-";
 /// # Errors
 /// As for [`parse`].
 pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
-    let recorded = parse(origin, text)?;
+    // A run may have been started with more events than a shop can hold. It then ended invalid, and its directory must still open.
+    let within_limit = |scenario: &mut Scenario| {
+        let dataset = &mut scenario.dataset;
+        dataset.events = dataset.events.min(EVENTS_MAX);
+        dataset.scarce_events = dataset.scarce_events.map(|scarce| scarce.min(EVENTS_MAX - dataset.events));
+    };
+    let recorded = overrides::load(&Source::new(origin, text), &[], within_limit)?;
     let scenario = recorded.scaled();
     let load = &scenario.load;
     Ok(Terms {

@@ -2,18 +2,20 @@
 
 use std::mem::take;
 
+use ticketcd_base::settings::limits::USERS_MAX;
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::announce_once;
 use ticketcd_history::fault::InstanceRole;
 use ticketcd_history::run_info::RequestKind;
+use ticketcd_load::ORDERS_PER_TURN;
 use ticketcd_load::table::Workload;
 use ticketcd_testbed::fault::Inject;
 
 use super::available::PROTOCOL;
 use super::implied::is_chosen_by_user;
 use super::types::ScheduledFault;
-use super::{Override, Scenario, ScenarioError, Source, available};
+use super::{ASSUMED_RATE, Override, Scenario, ScenarioError, Source, available};
 
 /// How long purchases wait for a fault, besides the planned length of a fault that it follows. It allows for a few elections, or for a
 /// member's restart.
@@ -81,6 +83,24 @@ impl Scenario {
         if self.follows_sale() && !is_chosen("dataset.users") && source.written("dataset.users").is_none() {
             self.dataset.users = self.dataset.users.max(self.load.buyers);
         }
+    }
+
+    /// Adds users until each needs only one turn of orders. Every order rewrites its user's list of purchases, so with a fixed number of
+    /// users the data would grow with the square of the tickets.
+    pub(super) fn fit_users_to_stock(&mut self, source: &Source, overrides: &[Override]) {
+        if !self.follows_sale() || self.load.fans.is_some() || is_chosen_by_user(source, overrides, "dataset.users") {
+            return;
+        }
+        let most_in_time = self.load.offered_rate().min(ASSUMED_RATE) * self.load.duration.0.as_secs_f64();
+        // Each event has its own lists.
+        let orders = (self.orders_for_stock() * self.share_of_largest_event()).min(most_in_time);
+        self.dataset.users = self.dataset.users.max(((orders / ORDERS_PER_TURN as f64) as u32).min(USERS_MAX));
+    }
+
+    fn share_of_largest_event(&self) -> f64 {
+        let Some(listing) = self.dataset.listing() else { return 1.0 / f64::from(self.dataset.events) };
+        let stocks = listing.events.iter().map(|event| event.tickets.iter().map(|ticket| f64::from(ticket.quantity)).sum());
+        stocks.fold(0.0, f64::max) / listing.ticket_count().max(1) as f64
     }
 
     /// Removes the extras that would defeat the user's changes: scarce events if the user has sized the shop or its orders, an exact total
@@ -181,6 +201,18 @@ mod tests {
         assert!(is_exact(&recorded));
         assert!(!is_exact(&recorded.replace("exact_shares = true\n", "")));
         assert!(!is_exact(&with("concert", &[]).unwrap().to_toml()));
+    }
+
+    #[test]
+    fn a_sale_to_buyers_has_users_in_proportion_to_its_tickets_unless_they_are_chosen() {
+        let users = |name, settings: &[&str]| with(name, &[&["load.buyers=50"], settings].concat()).unwrap().dataset.users;
+        for name in ["sale", "concert"] {
+            let [small, large] = ["dataset.tickets=25000", "dataset.tickets=250000"].map(|size| users(name, &[size, "load.duration=10m"]));
+            assert!(small > 3_000 && large / small == 10, "{name}: {small} and {large}");
+            assert_eq!(users(name, &["dataset.tickets=250000", "dataset.users=7"]), 7);
+        }
+        assert_eq!(users("sale", &["load.mix={purchase=1,cancel=1,search=9}"]), 1_000, "only orders count");
+        assert_eq!(users("sale", &["dataset.tickets=1000000000", "load.duration=4s"]), 5_000, "more could not order in time");
     }
 
     #[test]

@@ -1,6 +1,13 @@
 //! A run that nears a limit of its machine stops its load, and still reaches a verdict.
 
-use crate::support::{Prerequisite, require, ticketcd_via};
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::support::{Output, Prerequisite, require, ticketcd, ticketcd_via};
 
 /// Puts the run directory on a small disk, and nearly fills that disk once the load has shown its progress twice.
 const FILL_DISK: &str = r#"
@@ -39,4 +46,52 @@ fn a_run_of_a_week_is_unknown_but_has_all_its_checks_when_its_disk_fills_up() {
 fn a_run_that_is_stopped_before_its_minimum_of_operations_is_invalid() {
     require(Prerequisite::MountNamespace);
     stopped_early("load.operations_min=100000", 4, "load.operations_min demands 100,000");
+}
+
+/// Runs a sale with a file system of these options at `disk`.
+fn sell_with_disk(options: &str, variable: &str, flags: &[&str]) -> Output {
+    require(Prerequisite::MountNamespace);
+    let directory = tempfile::tempdir().unwrap();
+    let script = format!("mkdir disk && mount -t tmpfs -o {options} tmpfs disk && {variable} exec \"$@\"");
+    let sale = ticketcd_via(&["unshare", "--mount", "sh", "-c", &script, "sh"], &["run", "sale", "--members", "1", "--tickets", "100"]);
+    sale.args(flags).current_dir(directory.path()).run()
+}
+
+#[test]
+fn a_disk_without_room_for_the_result_files_does_not_cost_the_verdict() {
+    // These inodes are enough for the history, but not for every result file.
+    let sell = |strategy| sell_with_disk("size=100m,nr_inodes=11", "", &["--strategy", strategy, "--out", "disk/run"]);
+    sell("naive-seats").expect_code(1).expect_unwrapped("VIOLATION").expect_unwrapped("No space left on device");
+    sell("seats").expect_code(6).expect_unwrapped("the verdict is pass").expect_unwrapped("No space left on device");
+}
+
+#[test]
+fn a_temporary_directory_without_room_for_a_wal_is_named_as_the_cause() {
+    let output = sell_with_disk("size=50m", "TMPDIR=$PWD/disk", &["--out", "run"]);
+    output.expect_code(4).expect_unwrapped("no space left on device").expect_unwrapped("TMPDIR");
+}
+
+#[test]
+fn a_run_that_is_killed_as_soon_as_it_has_a_temporary_directory_leaves_none() {
+    let directory = tempfile::tempdir().unwrap();
+    let temporary = directory.path().join("tmp");
+    fs::create_dir(&temporary).unwrap();
+    let is_empty = || fs::read_dir(&temporary).unwrap().next().is_none();
+    let await_that = |is_met: &dyn Fn() -> bool| {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while !is_met() {
+            assert!(Instant::now() < deadline, "{:?}", fs::read_dir(&temporary).unwrap().collect::<Vec<_>>());
+            thread::sleep(Duration::from_micros(100));
+        }
+    };
+    // The later kills are meant to meet the trial mount of FUSE.
+    for delay in [0, 300, 1_000, 3_000].map(Duration::from_micros) {
+        let sale = ticketcd(&["run", "sale", "--members", "1"]).env("TMPDIR", &temporary).current_dir(directory.path());
+        let mut run = sale.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        await_that(&|| !is_empty());
+        thread::sleep(delay);
+        kill(Pid::from_raw(run.id().cast_signed()), Signal::SIGKILL).unwrap();
+        run.wait().unwrap();
+        await_that(&is_empty);
+    }
 }

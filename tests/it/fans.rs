@@ -16,6 +16,7 @@ fn the_default_crowd_follows_the_stock_the_strategy_and_the_faults() {
         ("--tickets 30000", 30_000, "60s"),
         ("--set load.quantity_max=1", 1_500, "3s"),
         ("--strategy optimistic", 1_000, "20s"),
+        ("--strategy naive-seats", 1_000, "0s"),
         // Half of the sale must last 3 s, and a third of the fans come after it.
         ("--fault 'kill leader at 50%'", 1_000, "9s"),
         // A quarter of the sale must last for the partition and 3 s more.

@@ -35,6 +35,6 @@ pub use drive::Load;
 pub use generator::{Counts, Interval, LoadGenerator, ShedQueue};
 pub use housekeeping::Housekeeping;
 pub use share::Share;
-pub use shop::{BoxOffice, LastCall, OrderGenerator, ShopSettings, ShopWorkload, Wish, write_dataset};
+pub use shop::{BoxOffice, LastCall, ORDERS_PER_TURN, OrderGenerator, ShopSettings, ShopWorkload, Wish, write_dataset};
 pub use throttle::{Pace, Throttle};
 pub use workers::{Workers, balancer};

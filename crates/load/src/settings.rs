@@ -304,6 +304,7 @@ impl<'a> From<&'a Load> for ShopSettings<'a> {
             fans: fans.as_ref(),
             buyers: load.clients(),
             buyers_per_user: *buyers_per_user,
+            ends_sold_out: load.ends_sold_out,
             strategy,
             mix,
             quantity_min: *quantity_min,

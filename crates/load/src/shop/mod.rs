@@ -3,6 +3,7 @@
 mod box_office;
 mod crowds;
 mod last_call;
+mod on_offer;
 mod order_generator;
 mod settings;
 mod visit;
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 pub use box_office::{BoxOffice, Wish};
 pub use last_call::LastCall;
-pub use order_generator::OrderGenerator;
+pub use order_generator::{ORDERS_PER_TURN, OrderGenerator};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 pub use settings::{ShopSettings, write_dataset};
@@ -265,6 +266,7 @@ impl Buyer {
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
         let restore_count = sink.restore_count();
         let result = shared.shop.buy(&mut self.client, &mut self.state, &order).await;
+        shared.order_generator.note(&order, &result.outcome);
         if let Some(last_call) = &shared.last_call {
             last_call.note(&order, &result.outcome);
         }

@@ -2,19 +2,23 @@
 
 use std::ops::RangeInclusive;
 
+use parking_lot::Mutex;
 use rand::RngExt;
 use rand::distr::weighted::WeightedIndex;
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::types::Popularity as PopularitySettings;
+use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_shop::dataset::Catalogue;
+use ticketcd_shop::shop::Order;
 use ticketcd_shop::shop::queries::Search;
 
 use super::ShopSettings;
+use super::on_offer::OnOffer;
 use crate::choice::{Popularity, random_index};
 
 /// Chooses the event, the tickets and the user of each order, and the terms of each search.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct OrderGenerator {
     pub(super) catalogue: Catalogue,
     /// The position of each event, by its id.
@@ -22,6 +26,8 @@ pub struct OrderGenerator {
     event_popularity: Popularity,
     /// The catalogue's own popularity, which replaces the scenario's.
     event_weights: Option<WeightedIndex<f64>>,
+    /// Present if the buyers are to keep ordering until the last ticket is gone.
+    on_offer: Option<Mutex<OnOffer>>,
     /// Consecutive buyers form a group, which orders for the same users.
     group_size: usize,
     groups: usize,
@@ -32,17 +38,20 @@ pub struct OrderGenerator {
 /// A text search looks for this many leading letters of a word.
 const WORD_PREFIX_LETTERS: usize = 3;
 /// A buyer places this many orders for one user before it switches to the next user.
-const ORDERS_PER_TURN: usize = 4;
+pub const ORDERS_PER_TURN: usize = 4;
 
 impl OrderGenerator {
     /// Creates a generator for the events and users in `catalogue`. `settings` can be a scenario's `&Load`.
     pub fn new<'a>(settings: impl Into<ShopSettings<'a>>, popularity: PopularitySettings, catalogue: &Catalogue) -> Self {
         let settings = settings.into();
         let group_size = settings.buyers_per_user.max(1) as usize;
+        let events = catalogue.ordinary_and_scarce().0;
+        let weight = |position: usize| catalogue.weights.get(position).copied().unwrap_or_else(|| popularity.weight(position));
         Self {
+            on_offer: settings.ends_sold_out.then(|| Mutex::new(OnOffer::new(events, weight))),
             catalogue: catalogue.clone(),
             event_positions: catalogue.events.iter().map(|event| event.id.clone()).zip(0..).collect(),
-            event_popularity: Popularity::new(popularity, catalogue.ordinary_and_scarce().0.len()),
+            event_popularity: Popularity::new(popularity, events.len()),
             event_weights: WeightedIndex::new(&catalogue.weights).ok(),
             group_size,
             groups: (settings.buyers.max(1) as usize).div_ceil(group_size),
@@ -74,8 +83,14 @@ impl OrderGenerator {
     /// Samples an event by popularity, and then some of its ticket types with a quantity for each. Returns the event's id and the pairs
     /// of ticket type and quantity, or `None` if there is nothing to buy.
     pub fn generate_order(&self, rng: &mut ChaCha8Rng) -> Option<(&str, Vec<(String, i64)>)> {
-        let event = self.catalogue.events.get(self.sample_event(rng)?)?;
-        let mut ticket_types: Vec<&String> = event.kinds.iter().map(|ticket| &ticket.kind).collect();
+        let sampled = self.sample_event(rng)?;
+        let on_offer = self.on_offer.as_ref().map(Mutex::lock);
+        let position = on_offer.as_ref().map_or(sampled, |on_offer| on_offer.instead_of(sampled, rng));
+        let event = self.catalogue.events.get(position)?;
+        let is_wanted = |kind: usize| on_offer.as_ref().is_none_or(|on_offer| on_offer.is_worth_ordering(position, kind));
+        let wanted = event.kinds.iter().enumerate().filter(|(kind, _)| is_wanted(*kind));
+        let mut ticket_types: Vec<&String> = wanted.map(|(_, ticket)| &ticket.kind).collect();
+        drop(on_offer);
         let count = (rng.random_range(1..=self.types_max) as usize).min(ticket_types.len());
         // A partial Fisher-Yates shuffle moves `count` distinct, uniformly chosen types to the front.
         for index in 0..count {
@@ -88,6 +103,22 @@ impl OrderGenerator {
             return None;
         }
         Some((event.id.as_str(), items))
+    }
+
+    /// Learns from the outcome of an order which ticket types are gone.
+    pub(super) fn note(&self, order: &Order, outcome: &OrderOutcome) {
+        let Some(on_offer) = &self.on_offer else { return };
+        let is_gone = match (outcome, &order.items[..]) {
+            (OrderOutcome::Sold { .. }, _) => false,
+            // A larger order may have been refused although a smaller one would be served.
+            (OrderOutcome::SoldOut, [(_, quantity)]) if *quantity <= i64::from(*self.quantities.start()) => true,
+            _ => return,
+        };
+        let Some(&event) = self.event_positions.get(&order.event) else { return };
+        let kinds = &self.catalogue.events[event].kinds;
+        for kind in order.items.iter().filter_map(|(kind, _)| kinds.iter().position(|ticket| ticket.kind == *kind)) {
+            on_offer.lock().set_gone(event, kind, is_gone);
+        }
     }
 
     /// The position of an event, sampled by popularity.
@@ -142,6 +173,7 @@ fn random_item<'list>(list: &'list [String], rng: &mut ChaCha8Rng) -> Option<&'l
 mod tests {
     use ticketcd_base::settings::streams::stream;
     use ticketcd_base::settings::types::Dataset;
+    use ticketcd_history::OrderKey;
     use ticketcd_model::Cents;
     use ticketcd_shop::dataset::{CatalogueEvent, CatalogueTicket};
 
@@ -186,6 +218,45 @@ mod tests {
         let events: Vec<_> = (0..4_000).map(|_| generator.generate_order(&mut random).unwrap().0).collect();
         let [rare, frequent] = ["e18", "e19"].map(|id| events.iter().filter(|event| **event == id).count());
         assert!(rare + frequent == 4_000 && rare.abs_diff(1_000) < 100, "{rare} and {frequent}");
+    }
+
+    /// How many orders it takes to sell a stadium and as many clubs, whose tickets are returned once if `is_returned`.
+    fn orders_to_sell_out(clubs: usize, is_returned: bool) -> usize {
+        let template = generator(1, 1).catalogue;
+        let events = (0..=clubs).map(|number| CatalogueEvent { id: number.to_string(), ..template.events[0].clone() }).collect();
+        let catalogue = Catalogue { events, ..template };
+        let load = Load { ends_sold_out: true, quantity_max: 2, types_max: 2, ..Load::default() };
+        let generator = OrderGenerator::new(&load, PopularitySettings::Zipf(1.1), &catalogue);
+        let offers = catalogue.offers().map(|offer| (offer.event.id.clone(), offer.ticket.kind.clone()));
+        let mut stock: FxHashMap<_, i64> = offers.map(|offer| (offer, 2)).collect();
+        stock.insert((clubs.to_string(), "green".to_owned()), 10 * clubs as i64);
+        let mut left: i64 = stock.values().sum();
+        let mut to_return = is_returned.then(|| ("3".to_owned(), "pink".to_owned()));
+        let mut random = stream(1, "orders", 0);
+        let sold_out = (0..1_000_000).find(|_| {
+            let (event, items) = generator.generate_order(&mut random).unwrap();
+            let order = Order { key: OrderKey { buyer: 0, sequence: 1 }, user: String::new(), event: event.to_owned(), items, due: 0 };
+            let is_sold = order.items.iter().all(|(kind, quantity)| stock[&(order.event.clone(), kind.clone())] >= *quantity);
+            for (kind, quantity) in order.items.iter().filter(|_| is_sold) {
+                stock.entry((order.event.clone(), kind.clone())).and_modify(|stock| *stock -= quantity);
+                left -= quantity;
+            }
+            generator.note(&order, &if is_sold { OrderOutcome::Sold { revision: 2 } } else { OrderOutcome::SoldOut });
+            if let Some(offer) = to_return.take_if(|_| left < 20) {
+                stock.entry(offer).and_modify(|stock| *stock += 1);
+                left += 1;
+            }
+            left == 0
+        });
+        sold_out.expect("the sale never ends")
+    }
+
+    #[test]
+    fn an_uneven_catalogue_takes_orders_in_proportion_to_its_size_and_returned_tickets_are_found() {
+        for is_returned in [false, true] {
+            let [small, large] = [50, 500].map(|clubs| orders_to_sell_out(clubs, is_returned));
+            assert!(large < 15 * small && large < 40 * 500, "{small} and {large}");
+        }
     }
 
     #[test]

@@ -38,6 +38,7 @@ pub struct ShopSettings<'a> {
     /// The number of buyers, or of fans.
     pub buyers: u32,
     pub buyers_per_user: u32,
+    pub ends_sold_out: bool,
     pub strategy: &'a Strategy,
     pub mix: &'a Mix,
     pub quantity_min: u32,
