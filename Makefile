@@ -192,17 +192,10 @@ figures:
 	mkdir -p target
 	$(CARGO) run --locked --profile dist -p ticketcd-synth --example growth -- 7 target/performance.svg
 
-# What a purchase costs the client against a plain loop of etcd-client, what whole runs take, and how puts, failover and checks compare with
-# programs in Go. It takes an hour, prints every table, and updates those that docs/reference/performance.md has markers for.
-bench-compare: build
-	$(TICKETCD) etcd install $(ETCD_GOOD)
-	$(CARGO) bench --locked --bench driver -- $(CURDIR)/docs/reference/performance.md
-	$(CARGO) bench --locked --bench seats -- $(CURDIR)/docs/reference/performance.md
-	$(CARGO) bench --locked --bench peers -- $(CURDIR)/docs/reference/performance.md
-	$(CARGO) bench --locked --bench benchmark -- $(CURDIR)/docs/reference/performance.md
-	$(CARGO) bench --locked --bench failover -- $(CURDIR)/docs/reference/performance.md
-	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/reference/performance.md
-	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/reference/performance.md
+# The tables of docs/reference/performance.md: ticketcd beside etcd's `benchmark` and `etcdctl`, and at two sizes. It takes half an hour.
+bench-compare: target/dist/ticketcd
+	$< etcd install $(ETCD_GOOD)
+	TICKETCD=$(CURDIR)/$< DOCUMENT=$(CURDIR)/docs/reference/performance.md $(CARGO) bench --locked --profile dev --bench features
 
 # reports/hot-ticket, in about 18 minutes after the build, on an idle machine. It needs Python with pip, which installs matplotlib.
 # PART=distance measures only the distance between members again.

@@ -1,6 +1,6 @@
 //! What the load goes through on our side: the recorder, a link proxy, and the generation of a dataset.
 //!
-//! `cargo bench --bench harness`. What a whole purchase costs is measured by `make bench-compare`.
+//! `cargo bench --bench harness`. What a whole purchase costs is measured by the benchmark `driver`.
 
 use std::hint::black_box;
 use std::io;

@@ -1,7 +1,7 @@
 //! What a purchase costs the client: the driver of ticketcd against a loop of `etcd-client` that sends the same requests.
 //!
-//! `make bench-compare` measures all variants in turn, each on a new cluster, then what the parts of the driver cost ([`parts`]) and
-//! whole runs ([`runs`]), prints the tables, and writes the `buyers` table into `docs/reference/performance.md`. CPU time is that of this
+//! `cargo bench --bench driver` measures all variants in turn, each on a new cluster, then what the parts of the driver cost ([`parts`]) and
+//! whole runs ([`runs`]), and prints the tables. CPU time is that of this
 //! process, without the members and their supervisors.
 //! `cargo bench --bench driver -- [FILE] [ROUNDS] [SECONDS] [TABLE]` measures otherwise; TABLE is `buyers`, `members`, `parts` or `runs`.
 //!

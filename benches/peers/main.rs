@@ -1,6 +1,6 @@
 //! ticketcd beside programs in Go that do the same: a loop of puts of the shape of etcd's own `benchmark put`, and the checker Porcupine.
 //!
-//! `make bench-compare` measures them in turns on one cluster and writes the tables into `docs/reference/performance.md`; it needs Go. CPU time
+//! `cargo bench --bench peers` measures them in turns on one cluster and prints the tables; it needs Go. CPU time
 //! is that of the whole client process: for ticketcd that includes seeding, recording, auditing and judging.
 //! `cargo bench --bench peers -- [FILE] [ROUNDS] [SECONDS]` measures otherwise.
 
