@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::dictionary::{KeyValue, KeyValueSpans, Read, Span, Written};
+use crate::dictionary::{KeyValue, KeyValueSpans, Mention, Read, Span, Written};
 use crate::{Blob, MemberIndex, OrderKey};
 
 /// Lists within each other, at most, so that a file cannot exhaust the stack: whatever contains its own kind does so in a list. A protobuf
@@ -65,12 +65,17 @@ pub(crate) fn bytes_in_full(value: &impl Recorded) -> u64 {
 
 impl Output {
     /// Writes a major type with its argument, in as few bytes as possible.
+    #[inline]
     pub(crate) fn head(&mut self, major: u8, argument: u64) {
+        // Most arguments are this small, and writing one costs less than a call.
+        if argument < 0x18 { self.bytes.push(major << 5 | argument as u8) } else { self.long_head(major, argument) }
+    }
+
+    fn long_head(&mut self, major: u8, argument: u64) {
         let major = major << 5;
         let [a, b, c, d, e, f, g, h] = argument.to_be_bytes();
         match argument {
-            0..=0x17 => self.bytes.push(major | h),
-            0x18..=0xff => self.bytes.extend_from_slice(&[major | 0x18, h]),
+            ..=0xff => self.bytes.extend_from_slice(&[major | 0x18, h]),
             0x100..=0xffff => self.bytes.extend_from_slice(&[major | 0x19, g, h]),
             0x1_0000..=0xffff_ffff => self.bytes.extend_from_slice(&[major | 0x1a, e, f, g, h]),
             _ => self.bytes.extend_from_slice(&[major | 0x1b, a, b, c, d, e, f, g, h]),
@@ -83,6 +88,22 @@ impl Output {
             Some(counted) => *counted += bytes.len() as u64,
             None => self.bytes.extend_from_slice(bytes),
         }
+    }
+
+    /// Writes a blob, or a reference to it. Returns where the frame has it in full.
+    fn blob(&mut self, blob: &[u8]) -> Span {
+        let mention = self.written.blob(blob, &self.bytes);
+        if let Mention::Again { back, known } = mention {
+            self.head(NEGATIVE, back.into());
+            return known;
+        }
+        self.string(BYTES, blob);
+        // A frame is far smaller than 4 GiB.
+        let span = Span { start: self.bytes.len().saturating_sub(blob.len()) as u32, end: self.bytes.len() as u32 };
+        if let Mention::First(first) = mention {
+            self.written.place_blob(first, span);
+        }
+        span
     }
 }
 
@@ -526,10 +547,7 @@ impl<Element: Recorded> Recorded for Vec<Element> {
 
 impl Recorded for Blob {
     fn encode(&self, output: &mut Output) {
-        match output.written.blob(self) {
-            Some(back) => output.head(NEGATIVE, back.into()),
-            None => output.string(BYTES, self.as_bytes()),
-        }
+        output.blob(self.as_bytes());
     }
 
     #[inline]
@@ -545,11 +563,21 @@ impl Recorded for Blob {
 
 impl Recorded for KeyValue {
     fn encode(&self, output: &mut Output) {
-        if let Some(back) = output.written.key_value(self) {
+        let mention = output.written.key_value(self, &output.bytes);
+        if let Mention::Again { back, .. } = mention {
             return output.head(NEGATIVE, back.into());
         }
-        let Self { key, value, create_revision, mod_revision, version, lease } = self;
-        encode_fields!(output: key, value, create_revision, mod_revision, version; lease);
+        let Self { create_revision, mod_revision, version, lease, .. } = *self;
+        // A lease of 0 is left out.
+        let numbers = [create_revision, mod_revision, version, lease];
+        let numbers = if lease == 0 { &numbers[..3] } else { &numbers };
+        output.head(ARRAY, 2 + numbers.len() as u64);
+        let key = output.blob(self.key.as_bytes());
+        let value = output.blob(self.value.as_bytes());
+        numbers.iter().for_each(|number| number.encode(output));
+        if let Mention::First(first) = mention {
+            output.written.place_key_value(first, KeyValueSpans { key, value, create_revision, mod_revision, version, lease });
+        }
     }
 
     #[inline]

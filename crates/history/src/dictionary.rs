@@ -47,14 +47,12 @@ const REFERENCES_MAX: u32 = 1 << 16;
 /// Shorter blobs are always written in full: a reference would hardly be shorter, and others would be further away.
 const KNOWN_BYTES_MIN: usize = 8;
 
-/// More memory than this is not worth keeping from one frame for the next: few records are that large.
-const KEPT_BYTES_MAX: usize = 2 << 20;
+/// Only this many bytes from each end of a long blob are hashed. That tells nearly all blobs apart, and the others are written in full.
+const HASHED_END_BYTES: usize = 64;
 
-/// What the writer of a frame has mentioned.
+/// What the writer of a frame has mentioned. It keeps no copies, only the positions in the frame at which things were written in full.
 #[derive(Default)]
 pub(crate) struct Written {
-    /// The keys and values, one after the other. The events that had them are gone, and would have to be looked for in memory.
-    bytes: Vec<u8>,
     blobs: Mentioned<Span>,
     key_values: Mentioned<KeyValueSpans>,
     references: u32,
@@ -68,24 +66,30 @@ struct Mentioned<Thing> {
     mentions: u32,
 }
 
-impl<Thing> Mentioned<Thing> {
-    /// Counts a mention. Returns how many others there were since the last one of the same thing; `None` when it was not mentioned yet.
-    /// A thing is compared with, and kept among, these bytes.
-    fn mention(
-        &mut self,
-        hash: u64,
-        bytes: &mut Vec<u8>,
-        is_same: impl FnOnce(&Thing, &[u8]) -> bool,
-        keep: impl FnOnce(&mut Vec<u8>) -> Thing,
-    ) -> Option<u32> {
+/// How a key, a value or a key-value is to be written.
+pub(crate) enum Mention<Thing> {
+    /// As a reference. `back` counts the mentions since the last one of the same thing.
+    Again { back: u32, known: Thing },
+    /// In full. The writer then reports its position, so that later mentions can refer to it.
+    First(Unplaced),
+    /// In full, and nothing will refer to it.
+    Untracked,
+}
+
+/// A first mention whose position in the frame is not known yet.
+pub(crate) struct Unplaced {
+    hash: u64,
+    number: u32,
+}
+
+impl<Thing: Copy> Mentioned<Thing> {
+    #[inline]
+    fn mention(&mut self, hash: u64, is_same: impl FnOnce(&Thing) -> bool) -> Mention<Thing> {
         let number = self.mentions;
         self.mentions += 1;
         match self.last.get_mut(&hash) {
-            Some((known, last)) if is_same(known, bytes) => Some(number - std::mem::replace(last, number) - 1),
-            _ => {
-                self.last.insert(hash, (keep(bytes), number));
-                None
-            }
+            Some((known, last)) if is_same(known) => Mention::Again { back: number - std::mem::replace(last, number) - 1, known: *known },
+            _ => Mention::First(Unplaced { hash, number }),
         }
     }
 
@@ -101,35 +105,46 @@ impl Written {
         Self { forgets: true, ..Self::default() }
     }
 
-    /// Where the last mention of a blob is, counted backwards from 0. `None` when it is to be written in full.
-    pub(crate) fn blob(&mut self, blob: &Blob) -> Option<u32> {
+    /// Counts a mention of a blob in `frame`.
+    #[inline]
+    pub(crate) fn blob(&mut self, blob: &[u8], frame: &[u8]) -> Mention<Span> {
         if blob.len() < KNOWN_BYTES_MIN || self.forgets {
-            return None;
+            return Mention::Untracked;
         }
-        let blob = blob.as_bytes();
-        let hash = FxBuildHasher.hash_one(blob);
-        self.blobs.mention(hash, &mut self.bytes, |known, bytes| known.of(bytes) == blob, |bytes| Span::append(bytes, blob))
+        let hash = match blob.len().checked_sub(HASHED_END_BYTES).filter(|tail| *tail > HASHED_END_BYTES) {
+            Some(tail) => FxBuildHasher.hash_one((&blob[..HASHED_END_BYTES], &blob[tail..], tail)),
+            None => FxBuildHasher.hash_one(blob),
+        };
+        self.blobs.mention(hash, |known| known.of(frame) == blob)
     }
 
-    pub(crate) fn key_value(&mut self, key_value: &KeyValue) -> Option<u32> {
+    #[inline]
+    pub(crate) fn place_blob(&mut self, first: Unplaced, span: Span) {
+        self.blobs.last.insert(first.hash, (span, first.number));
+    }
+
+    /// Counts a mention of a key-value in `frame`.
+    #[inline]
+    pub(crate) fn key_value(&mut self, key_value: &KeyValue, frame: &[u8]) -> Mention<KeyValueSpans> {
         if self.references == REFERENCES_MAX || self.forgets {
-            return None;
+            return Mention::Untracked;
         }
-        let (key, value) = (key_value.key.as_bytes(), key_value.value.as_bytes());
+        let key = key_value.key.as_bytes();
         let KeyValue { create_revision, mod_revision, version, lease, .. } = *key_value;
-        let is_same = |known: &KeyValueSpans, bytes: &[u8]| {
+        let is_same = |known: &KeyValueSpans| {
             (known.create_revision, known.mod_revision, known.version, known.lease) == (create_revision, mod_revision, version, lease)
-                && (known.key.of(bytes), known.value.of(bytes)) == (key, value)
-        };
-        let keep = |bytes: &mut Vec<u8>| {
-            let (key, value) = (Span::append(bytes, key), Span::append(bytes, value));
-            KeyValueSpans { key, value, create_revision, mod_revision, version, lease }
+                && known.key.of(frame) == key
+                && known.value.of(frame) == key_value.value.as_bytes()
         };
         // This distinguishes nearly all key-values of a run.
-        let hash = FxBuildHasher.hash_one((mod_revision, key));
-        let back = self.key_values.mention(hash, &mut self.bytes, is_same, keep);
-        self.references += u32::from(back.is_some());
-        back
+        let mention = self.key_values.mention(FxBuildHasher.hash_one((mod_revision, key)), is_same);
+        self.references += u32::from(matches!(mention, Mention::Again { .. }));
+        mention
+    }
+
+    #[inline]
+    pub(crate) fn place_key_value(&mut self, first: Unplaced, spans: KeyValueSpans) {
+        self.key_values.last.insert(first.hash, (spans, first.number));
     }
 
     /// How often the frame refers to a key-value.
@@ -139,8 +154,6 @@ impl Written {
 
     /// Begins a frame.
     pub(crate) fn clear(&mut self) {
-        self.bytes.clear();
-        self.bytes.shrink_to(KEPT_BYTES_MAX);
         self.blobs.clear();
         self.key_values.clear();
         self.references = 0;
@@ -166,13 +179,6 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// Adds bytes to others. A frame, and all that it mentions, has far less than 4 GiB.
-    fn append(all: &mut Vec<u8>, bytes: &[u8]) -> Self {
-        let start = all.len() as u32;
-        all.extend_from_slice(bytes);
-        Self { start, end: all.len() as u32 }
-    }
-
     fn of(self, all: &[u8]) -> &[u8] {
         all.get(self.start as usize..self.end as usize).unwrap_or_default()
     }
@@ -235,56 +241,61 @@ impl Read {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
+    use crate::coding::{Input, Output, Recorded as _};
 
     fn key_value(key: &str, mod_revision: i64) -> KeyValue {
         KeyValue { key: key.into(), value: "v".into(), create_revision: 2, mod_revision, version: 1, lease: 0 }
     }
 
+    /// Writes a key-value, and returns how far back it refers, if it does.
+    fn write(output: &mut Output, key_value: &KeyValue) -> Option<u8> {
+        let start = output.bytes.len();
+        key_value.encode(output);
+        let &[reference] = &output.bytes[start..] else { return None };
+        Some(reference & 0x1f)
+    }
+
     #[test]
     fn only_what_is_equal_refers_to_an_earlier_one() {
-        let mut written = Written::default();
+        let mut output = Output::default();
         let (first, later) = (key_value("a", 2), key_value("a", 3));
         let other_value = KeyValue { value: "w".into(), ..first.clone() };
-        assert_eq!([&first, &later, &first, &first, &later].map(|one| written.key_value(one)), [None, None, Some(1), Some(0), Some(2)]);
+        assert_eq!([&first, &later, &first, &first, &later].map(|one| write(&mut output, one)), [None, None, Some(1), Some(0), Some(2)]);
         // The same hash: the last one is known, and a reference to it is right.
-        assert_eq!([&other_value, &other_value, &first, &first].map(|one| written.key_value(one)), [None, Some(0), None, Some(0)]);
+        assert_eq!([&other_value, &other_value, &first, &first].map(|one| write(&mut output, one)), [None, Some(0), None, Some(0)]);
     }
 
     #[test]
     fn a_reader_finds_what_the_writer_refers_to() {
-        let blobs = ["event:one", "ticket:one", "event:one", "short", "event:one", "ticket:one", "ticket:two", "event:one"].map(Blob::from);
-        let (mut written, mut read) = (Written::default(), Read::default());
-        let mut bytes = Vec::new();
-        for blob in &blobs {
-            let found = match written.blob(blob) {
-                Some(back) => read.blob(back.into()).unwrap(),
-                None => {
-                    let start = bytes.len() as u32;
-                    bytes.extend_from_slice(blob.as_bytes());
-                    let written = Span { start, end: bytes.len() as u32 };
-                    read.add_blob(written);
-                    written
-                }
-            };
-            assert_eq!(&bytes[found.start as usize..found.end as usize], blob.as_bytes());
-        }
-        assert_eq!(bytes, b"event:oneticket:oneshortticket:two");
-        assert!(read.blob(7).is_none() && read.blob(u64::MAX).is_none());
+        // These two have the same hash.
+        let [long, other_long] = ["a", "b"].map(|middle| format!("{0}{middle}{0}", "-".repeat(HASHED_END_BYTES)));
+        let texts = ["event:one", "ticket:one", "event:one", "short", "event:one", &long, &long, &other_long, "event:one"];
+        let blobs = texts.map(Blob::from).to_vec();
+        let mut output = Output::default();
+        blobs.encode(&mut output);
+        let frame = Arc::new(output.bytes);
+        let mut read = Read::default();
+        assert_eq!(Vec::decode(&mut Input::new(&frame, frame.len(), &mut read)), Some(blobs));
+        let written = String::from_utf8_lossy(&frame);
+        assert_eq!(["event:one", &long, &other_long].map(|text| written.matches(text).count()), [1; 3]);
+        assert!(read.blob(8).is_none() && read.blob(u64::MAX).is_none());
     }
 
     #[test]
     fn references_are_bounded_on_both_sides() {
-        let (mut written, mut read) = (Written::default(), Read::default());
+        let (mut output, mut read) = (Output::default(), Read::default());
         let one = key_value("a", 2);
-        written.key_value(&one);
+        write(&mut output, &one);
         let (key, value) = (Span { start: 0, end: 1 }, Span { start: 1, end: 2 });
         read.add_key_value(KeyValueSpans { key, value, create_revision: 2, mod_revision: 2, version: 1, lease: 0 });
         for _ in 0..REFERENCES_MAX {
-            assert_eq!(written.key_value(&one), Some(0));
+            assert_eq!(write(&mut output, &one), Some(0));
             assert_eq!(read.key_value(0).map(|found| found.mod_revision), Some(2));
         }
-        assert_eq!(written.key_value(&one), None);
+        assert_eq!(write(&mut output, &one), None);
         assert!(read.key_value(0).is_none());
     }
 }
