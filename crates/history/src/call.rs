@@ -6,7 +6,7 @@ use crate::annotation::Purpose;
 use crate::api_error::ApiError;
 use crate::code::Code;
 use crate::coding::recorded;
-use crate::request::{Request, Response};
+use crate::request::{KeyValue, RangeResponse, Request, Response, ResponseBody};
 use crate::{MemberIndex, Nanos, OrderKey, error_table};
 
 /// A call within a run: the worker that made it, and its sequence number there, from 1. A worker is one task:
@@ -64,6 +64,13 @@ pub enum CallOutcome {
 recorded!(enum CallOutcome { 0 => Ok(value), 1 => Refused { code, message }, 2 => Unknown { code, message } });
 
 impl CallOutcome {
+    /// Like a clone, but the keys and values of a range stay [parts of their buffer](KeyValue::share).
+    pub fn share(&self) -> Self {
+        let Self::Ok(response @ Response { body: ResponseBody::Range(range), .. }) = self else { return self.clone() };
+        let body = ResponseBody::Range(RangeResponse { kvs: range.kvs.iter().map(KeyValue::share).collect(), ..*range });
+        Self::Ok(Response { body, ..*response })
+    }
+
     /// The code of a call that its client gave up: it is no gRPC code.
     pub const TIMEOUT: &str = Code::Timeout.name();
 

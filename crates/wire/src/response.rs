@@ -68,11 +68,13 @@ pub fn decode(request: &Request, message: Bytes, nesting_max: u32) -> Decoded<Re
     let (header, body) = match request {
         Request::Range(range) => {
             let response = if range.stream {
-                pb::RangeStreamResponse::decode(message)?.range_response.unwrap_or_default()
+                pb::RangeStreamResponse::decode(message.clone())?.range_response.unwrap_or_default()
             } else {
-                pb::RangeResponse::decode(message)?
+                pb::RangeResponse::decode(message.clone())?
             };
-            (response.header, ResponseBody::Range(range_from_pb(&response)))
+            // A single key is often cached, and must not keep a buffer.
+            let found = if response.kvs.len() > 1 { SharedCopy::of(&message).range(&response) } else { range_from_pb(&response) };
+            (response.header, ResponseBody::Range(found))
         }
         Request::Put(_) => {
             let pb::PutResponse { header, prev_kv } = pb::PutResponse::decode(message)?;
@@ -168,6 +170,35 @@ fn operations_from_pb(operations: &[pb::ResponseOp], nesting_left: u32) -> Decod
         responses.push(TxnResponse { revision: header.map_or(0, |header| header.revision), body });
     }
     Ok(responses)
+}
+
+/// One copy of a message for all of its keys and values. The recorder's thread frees one buffer faster than many small ones.
+pub(crate) struct SharedCopy<'message> {
+    message: &'message [u8],
+    copy: Blob,
+}
+
+impl<'message> SharedCopy<'message> {
+    pub(crate) fn of(message: &'message [u8]) -> Self {
+        Self { message, copy: Blob::shareable(message) }
+    }
+
+    fn range(&self, range: &pb::RangeResponse) -> RangeResponse {
+        RangeResponse { kvs: range.kvs.iter().map(|kv| self.key_value(kv)).collect(), more: range.more, count: range.count }
+    }
+
+    /// Converts a key-value that was decoded from the message.
+    pub(crate) fn key_value(&self, kv: &mvccpb::KeyValue) -> KeyValue {
+        let &mvccpb::KeyValue { ref key, ref value, create_revision, mod_revision, version, lease } = kv;
+        KeyValue { key: self.part(key), value: self.part(value), create_revision, mod_revision, version, lease }
+    }
+
+    fn part(&self, field: &[u8]) -> Blob {
+        // `prost` returns each field as a slice of the message, except for a field that was absent.
+        let start = field.as_ptr().addr().wrapping_sub(self.message.as_ptr().addr());
+        let same_bytes = self.copy.as_bytes().get(start..start.saturating_add(field.len()));
+        self.copy.share_part(same_bytes.unwrap_or(field))
+    }
 }
 
 fn range_from_pb(range: &pb::RangeResponse) -> RangeResponse {

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use etcd_client::{Error, ResponseHeader};
 use h2::SendStream;
 use prost::Message as _;
-use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::{WatchBody, WatchEvent, WatchOptions};
 use ticketcd_history::{Blob, Revision};
 
@@ -17,7 +16,7 @@ use crate::pb::etcdserverpb::watch_request::RequestUnion;
 use crate::pb::mvccpb::event::EventType;
 use crate::pb::{Method, etcdserverpb as pb, mvccpb};
 use crate::request::{grpc_message, to_vec};
-use crate::response::{Decoded, Malformed};
+use crate::response::{Decoded, Malformed, SharedCopy};
 use crate::transport::{Messages, Transport};
 
 pub enum WatchRequest {
@@ -132,30 +131,14 @@ impl WatchResponse {
 }
 
 /// Converts the events that were decoded from `message`.
-///
-/// Their keys and values all share one copy of the message, because the recorder's thread frees one buffer faster than many small ones.
 fn events_from_pb(events: &[mvccpb::Event], message: &[u8]) -> Decoded<Vec<WatchEvent>> {
-    let copy = Blob::shareable(message);
-    let share = |field: &[u8]| {
-        // `prost` returns each field as a slice of the message, except for a field that was absent.
-        let start = field.as_ptr().addr().wrapping_sub(message.as_ptr().addr());
-        let same_bytes = copy.as_bytes().get(start..start.saturating_add(field.len()));
-        copy.share_part(same_bytes.unwrap_or(field))
-    };
-    let key_value = |&mvccpb::KeyValue { ref key, ref value, create_revision, mod_revision, version, lease }: &_| KeyValue {
-        key: share(key),
-        value: share(value),
-        create_revision,
-        mod_revision,
-        version,
-        lease,
-    };
+    let copy = SharedCopy::of(message);
     let mut converted = Vec::with_capacity(events.len());
     for event in events {
         converted.push(WatchEvent {
             deleted: EventType::try_from(event.r#type).map_err(|_| Malformed::UNKNOWN_EVENT)? == EventType::Delete,
-            kv: key_value(event.kv.as_ref().ok_or(Malformed::NO_KEY)?),
-            previous: event.prev_kv.as_ref().map(key_value).map(Box::new),
+            kv: copy.key_value(event.kv.as_ref().ok_or(Malformed::NO_KEY)?),
+            previous: event.prev_kv.as_ref().map(|previous| Box::new(copy.key_value(previous))),
         });
     }
     Ok(converted)

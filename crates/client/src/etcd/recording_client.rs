@@ -345,7 +345,7 @@ impl RecordingClient {
         if tokens > 0 {
             self.sink.record(Event::TokensRenewed(TokensRenewed { at: returned.done, member, tokens })).await;
         }
-        let outcome = returned.outcome.clone();
+        let outcome = returned.outcome.share();
         self.sink.record(Event::Return(returned)).await;
         outcome
     }
