@@ -135,7 +135,8 @@ pub struct Held {
     is_connected: bool,
 }
 
-/// The events of the last revisions, to describe differences. They are kept serialized, because hardly any is ever read.
+/// The events of the last revisions, to describe differences. A revision leaves when all members have agreed on it. They are kept
+/// serialized, because hardly any is ever read.
 #[derive(Default)]
 struct RecentEvents {
     encoded: BTreeMap<Revision, Blob>,
@@ -159,6 +160,12 @@ impl RecentEvents {
         let Ok(()) = postcard::to_extend(events, &mut self.buffer) else { return };
         if let Some(replaced) = self.encoded.insert(revision, self.budget.keep(&Blob::from(&self.buffer))) {
             self.budget.release(&replaced);
+        }
+    }
+
+    fn forget(&mut self, revision: Revision) {
+        if let Some(encoded) = self.encoded.remove(&revision) {
+            self.budget.release(&encoded);
         }
     }
 
@@ -336,6 +343,9 @@ impl RevisionLog {
                 if first_hash == hash {
                     self.summary.compared += 1;
                     self.record_delivery(slot, delivered);
+                    if delivered.by.count_ones() as usize == self.reached.len() {
+                        self.recent.forget(revision);
+                    }
                 } else {
                     let others = members_in(deliverers.into()).collect();
                     let other_events = self.recent.get(revision);

@@ -1,5 +1,7 @@
 //! What follows from a request alone, whatever the key space is.
 
+use rustc_hash::FxHashSet;
+
 use crate::core::key_space::KeyRange;
 use crate::etcd::calls::{deletions, puts, ranges};
 use ticketcd_history::Blob;
@@ -52,15 +54,28 @@ fn invalid_put(put: &Put) -> Option<ApiError> {
 }
 
 fn invalid_branch(branch: &[TxnOp]) -> Option<ApiError> {
-    branch.iter().enumerate().find_map(|(index, operation)| {
-        let is_duplicate =
-            branch[..index].iter().any(|earlier| conflicts(earlier, operation) && !is_open_ended(earlier) && !is_open_ended(operation));
-        match operation {
-            _ if is_duplicate => Some(ApiError::DuplicateKey),
-            TxnOp::Put(put) => invalid_put(put),
-            _ => None,
+    // Every transaction comes through here, so puts are compared by hash, and only deletions with every other operation.
+    let mut put_keys = FxHashSet::default();
+    let mut deletions: Vec<&TxnOp> = Vec::new();
+    for (index, operation) in branch.iter().enumerate() {
+        let is_duplicate = match operation {
+            TxnOp::Put(put) => !put_keys.insert(&put.key) || deletions.iter().any(|deletion| conflicts(deletion, operation)),
+            TxnOp::Delete(_) if !is_open_ended(operation) => {
+                deletions.push(operation);
+                !put_keys.is_empty() && branch[..index].iter().any(|earlier| conflicts(earlier, operation))
+            }
+            _ => false,
+        };
+        if is_duplicate {
+            return Some(ApiError::DuplicateKey);
         }
-    })
+        if let TxnOp::Put(put) = operation
+            && let Some(error) = invalid_put(put)
+        {
+            return Some(error);
+        }
+    }
+    None
 }
 
 /// etcd's validation takes the range end of such a deletion for a key, and finds no overlap.
