@@ -25,6 +25,11 @@ fn the_newest_release_follows_the_rules_with_tls_and_jwt() {
 }
 
 #[test]
+fn members_that_accept_no_learner_may_refuse_one() {
+    assert_covers_the_api(&evidence(7, &["cluster.generated_requests=1200", "cluster.members=1", "cluster.flags=['--max-learners=0']"]));
+}
+
+#[test]
 #[ignore = "extended"]
 fn the_older_lines_follow_the_rules() {
     for minor in [5, 6] {

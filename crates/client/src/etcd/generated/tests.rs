@@ -12,6 +12,7 @@ use crate::etcd::probe::ABSENT_LEARNER;
 pub(super) const LIMITS: Limits = Limits {
     request_bytes: 100_000,
     txn_operations: 8,
+    accepts_learners: true,
     has_gateway: false,
     has_v2_api: false,
     compaction_sleep: Duration::ZERO,

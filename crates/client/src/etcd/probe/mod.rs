@@ -39,6 +39,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub struct Limits {
     pub request_bytes: usize,
     pub txn_operations: usize,
+    /// False with `--max-learners=0`.
+    pub accepts_learners: bool,
     pub has_gateway: bool,
     /// With the v2 API, etcd 3.5 serves neither `/livez` nor `/readyz` (`serveClients` in its `embed/etcd.go`).
     pub has_v2_api: bool,

@@ -235,7 +235,9 @@ impl Session<'_> {
 
     pub(super) async fn membership(&mut self) -> Probed {
         let (client, timeout) = (self.client, self.timeout);
-        add_and_remove_learner(client, timeout).await.or_else(|(name, error)| named(name, Err(error)))?;
+        if self.prober.limits.accepts_learners {
+            add_and_remove_learner(client, timeout).await.or_else(|(name, error)| named(name, Err(error)))?;
+        }
         let listed = named("MemberList", client.member_list(timeout).await)?;
         let member = listed.first().ok_or_else(|| failure("MemberList", "the list is empty"))?;
         named("MemberUpdate", change_members(client, timeout, || client.readdress(member.id, member.peer_urls.clone(), timeout)).await)

@@ -305,6 +305,7 @@ impl Cluster {
         Limits {
             request_bytes: self.flag("--max-request-bytes").unwrap_or(REQUEST_BYTES_OF_ETCD),
             txn_operations: self.txn_operations_max() as usize,
+            accepts_learners: self.flag::<u32>("--max-learners") != Some(0),
             has_gateway: self.flag("--enable-grpc-gateway").unwrap_or(false),
             has_v2_api: self.switch("--enable-v2") == Some(true),
             compaction_sleep: self.flag("--compaction-sleep-interval").unwrap_or(Span::milliseconds(10)).0,

@@ -28,7 +28,9 @@ impl Model {
                 let has_added = members.values().any(|member| !member.has_started);
                 let started = members.values().filter(|member| member.has_started && !member.is_learner).count();
                 let costs_quorum = !request.flag("isLearner") && (started < STARTED_VOTERS_MIN || self.absent_voter().is_some());
-                self.url_rule(request, None).unspecified_if(has_added).disruptive_if(costs_quorum)
+                let is_barred = request.flag("isLearner") && !self.limits.accepts_learners;
+                let rule = self.url_rule(request, None).and(Rule::unless(&[(is_barred, "the members accept no learner")]));
+                rule.unspecified_if(has_added).disruptive_if(costs_quorum)
             }
             "MemberRemove" | "MemberUpdate" | "MemberPromote" => {
                 let id = request.unsigned("ID");
