@@ -160,6 +160,18 @@ fn a_purchase_script_serves_fans() {
 }
 
 #[test]
+fn a_script_that_crashes_is_not_hidden_by_a_second_try() {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/buy.py");
+    let directory = tempfile::tempdir().unwrap();
+    let marker = directory.path().join("crashed");
+    let wrapper = directory.path().join("crash-once.sh");
+    std::fs::write(&wrapper, format!("mkdir {} && read -r order && exit 1\nexec python3 {script}\n", marker.display())).unwrap();
+    let run = format!("--set \"load.strategy.command.run=['sh', '{}']\"", wrapper.display());
+    let sale = Sale::run(&format!("--fans 40 --over 1s --tickets 20 {run} {QUICK} {PATIENT}"));
+    sale.output.expect_unwrapped("1 order failed because of the script");
+}
+
+#[test]
 fn a_total_gives_every_buyer_one_order_before_any_gets_a_second() {
     let sale = Sale::run("--buyers 200 --tickets 100 --total 200 --set load.quantity_max=1 --fault 'kill follower at 50%'");
     let buyers = sale.placed().iter().map(|order| order.order.buyer).sorted().collect_vec();

@@ -64,7 +64,8 @@ impl Checkout<'_> {
     }
 
     /// Whether the order may start over after this outcome, and could then succeed. An order that may have left something behind, such
-    /// as a reservation, must not: its second try would take tickets again.
+    /// as a reservation, must not: its second try would take tickets again. Nor does an order whose script failed, because only the last
+    /// outcome is recorded, and the failure would not be counted.
     pub(in crate::shop) fn may_start_over(&self, outcome: &OrderOutcome) -> bool {
         let is_temporary = match outcome {
             OrderOutcome::Conflict => true,
@@ -75,7 +76,6 @@ impl Checkout<'_> {
                     | RejectionCause::TimedOut
                     | RejectionCause::RefusedByEtcd
                     | RejectionCause::NoLock
-                    | RejectionCause::ScriptFailed
                     | RejectionCause::ShopUnavailable
             ),
             OrderOutcome::Sold { .. } | OrderOutcome::Accepted | OrderOutcome::SoldOut | OrderOutcome::Unknown => false,
