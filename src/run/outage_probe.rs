@@ -23,7 +23,7 @@ const FOLLOW_TIME: Duration = Duration::from_secs(3);
 const GATEWAY_CONNECTIONS: u16 = 3;
 
 /// The operations of the workloads that write nothing.
-const READS: [&str; 9] = ["range", "get", "list", "watch", "search", "orders", "revenue", "past_revenue", "seat_map"];
+const READS: [&str; 10] = ["keep_alive", "range", "get", "list", "watch", "search", "orders", "revenue", "past_revenue", "seat_map"];
 
 pub(super) fn is_needed(draft: &Draft) -> bool {
     let scenario = draft.scenario();
