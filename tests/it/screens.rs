@@ -122,7 +122,17 @@ fn latency(phase: &str, count: u64, p50_ms: f64, max_ms: f64) -> LatencyLine {
 fn fates() -> FateTable {
     let row = |fate, count, p50_ms, p99_ms, over_bound| {
         let [p50, p99] = [p50_ms, p99_ms].map(|ms| Figure::exact(ms, Unit::Milliseconds));
-        FateRow { fate, count, waits: Some(Waits { p50, p99, over_bound: Figure::exact(over_bound, Unit::Count) }) }
+        FateRow {
+            fate,
+            count,
+            waits: Some(Waits {
+                p50_at_most_ms: Some(p50.value),
+                p99_at_most_ms: Some(p99.value),
+                p50,
+                p99,
+                over_bound: Figure::exact(over_bound, Unit::Count),
+            }),
+        }
     };
     let rows = vec![
         row(Fate::GotTickets, 4_718, 3.8, 19.0, 12.0),

@@ -18,7 +18,7 @@ const TAIL_SHARE_MAX: f64 = 0.1;
 /// Makes an objective unknown if the drivers' clocks, or requests that ticketcd held back, can explain its outcome.
 pub(super) fn unless_distorted(result: ObjectiveResult, objective: &Objective, reading: &Reading) -> ObjectiveResult {
     let decided = Decided::new(&result, objective, reading);
-    let doubt = decided.and_then(|decided| decided.clock_error().or_else(|| decided.delayed_writes()));
+    let doubt = decided.and_then(|decided| decided.clock_error().or_else(|| decided.delayed_writes()).or_else(|| decided.delayed_fans()));
     with_doubt(result, doubt)
 }
 
@@ -99,6 +99,11 @@ impl<'run> Decided<'run> {
         (self.result.outcome == Missed).then(|| format!("ticketcd delayed {} to protect the quota", counted(writes, "write")))
     }
 
+    fn delayed_fans(&self) -> Option<String> {
+        let is_explained = self.result.outcome == Missed && self.doubts.contains(&Doubt::DelayedFans);
+        is_explained.then(|| "ticketcd made fans wait to protect the cluster's other clients".to_owned())
+    }
+
     fn short_pauses(&self, statistics: &Statistics, has_stopped_load: bool) -> Option<String> {
         if self.result.outcome != Missed {
             return None;
@@ -111,7 +116,7 @@ impl<'run> Decided<'run> {
         if has_stopped_load && (is_beyond_pauses || !worst.are_frequent()) {
             return None;
         }
-        let best = pauses.best_without(self.metric, self.result.measured?, &window, &statistics.samples)?;
+        let best = pauses.best_without(self.metric, self.result.measured?, &window, &statistics.samples, statistics.wait_bound())?;
         self.is_overturned_by(best).then(|| {
             format!(
                 "ticketcd itself had {} of up to {}, as it would under a CPU limit",

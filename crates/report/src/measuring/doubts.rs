@@ -2,7 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Metric, Timed};
+use ticketcd_base::settings::fate::Demand;
+use ticketcd_base::settings::metric::{Metric, Timed, Unit};
 
 use crate::measuring::drivers::Interruption;
 use crate::measuring::statistics::Statistics;
@@ -14,6 +15,8 @@ use crate::measuring::windows::Window;
 pub enum Doubt {
     /// ticketcd held operations back to spare an existing cluster. The load was lighter than requested.
     Slowed,
+    /// What ticketcd held back were fans, whose waits run from their arrival and so include that delay.
+    DelayedFans,
     /// The figure was timed across the clocks of two processes, and may be off by this much.
     ClockError { ms: f64 },
     /// Writes waited for room in an existing cluster.
@@ -35,6 +38,9 @@ pub(crate) fn during(window: &Window, statistics: &Statistics) -> Vec<Doubt> {
     let mut doubts = Vec::new();
     if statistics.was_slowed() {
         doubts.push(Doubt::Slowed);
+        if statistics.fates.as_ref().is_some_and(|fates| fates.of == Demand::Fans) {
+            doubts.push(Doubt::DelayedFans);
+        }
     }
     let ms = drivers.widening_ms();
     if ms > 0.0 {
@@ -60,6 +66,7 @@ impl Doubt {
     pub(crate) fn affects(&self, metric: Metric) -> bool {
         match *self {
             Self::Slowed | Self::Paused { .. } => true,
+            Self::DelayedFans => matches!(metric, Metric::Fates(_)) || timed(metric).is_some() || metric.unit() == Unit::Share,
             Self::ClockError { .. } => matches!(metric, Metric::Outage(_)) || matches!(timed(metric), Some(Timed::Delivery(_))),
             Self::DelayedWrites { .. } => !matches!(metric, Metric::Members(_)),
         }

@@ -53,6 +53,10 @@ pub struct Waits {
     pub p99: Figure,
     /// How many waited longer than the bound.
     pub over_bound: Figure,
+    /// The highest that the median could be if all who got no response had had this outcome, in milliseconds. Null if there is no limit.
+    pub p50_at_most_ms: Option<f64>,
+    /// The same for the 99th percentile.
+    pub p99_at_most_ms: Option<f64>,
 }
 
 /// The wait of one fan or order.
@@ -116,22 +120,43 @@ impl WaitTally {
         }
     }
 
-    pub(crate) fn into_table(self, of: Demand) -> FateTable {
-        let rows = self.rows.into_iter().map(|(fate, row)| FateRow { fate, count: row.waits.count(), waits: Some(row.waits()) });
+    pub(crate) fn into_table(self, of: Demand, never_arrived: u64) -> FateTable {
+        let mut rows: Vec<_> = self.rows.iter().map(|(fate, row)| FateRow { fate: *fate, count: row.waits.count(), waits: None }).collect();
+        if never_arrived > 0 {
+            rows.push(FateRow { fate: Fate::NeverArrived, count: never_arrived, waits: None });
+        }
         let wait_bound_ms = self.bound.as_micros() as f64 / 1e3;
-        FateTable { of, wait_bound_ms, rows: rows.collect(), overtaken: None, charged_after_leaving: None }
+        let mut table = FateTable { of, wait_bound_ms, rows, overtaken: None, charged_after_leaving: None };
+        for (position, (fate, row)) in self.rows.iter().enumerate() {
+            table.rows[position].waits = Some(row.waits(table.missing_from(*fate)));
+        }
+        table
     }
 }
 
 impl RowTally {
-    fn waits(&self) -> Waits {
-        let over_bound = count_up_to(self.over_bound, self.undecided, Unfinished::Waits).based_on(self.waits.count());
-        Waits { p50: self.percentile(Statistic::P50), p99: self.percentile(Statistic::P99), over_bound }
+    /// `missing` more waits might have belonged to this row.
+    fn waits(&self, missing: u64) -> Waits {
+        let at_most = |statistic| {
+            let most = self.waits.worst_case(statistic, self.waits.count() + missing);
+            most.is_finite().then(|| self.capped(most))
+        };
+        Waits {
+            p50: self.percentile(Statistic::P50),
+            p99: self.percentile(Statistic::P99),
+            over_bound: count_up_to(self.over_bound, self.undecided, Unfinished::Waits).based_on(self.waits.count()),
+            p50_at_most_ms: at_most(Statistic::P50),
+            p99_at_most_ms: at_most(Statistic::P99),
+        }
+    }
+
+    /// The histogram rounds up, which must not make a wait longer than the fans' patience.
+    fn capped(&self, milliseconds: f64) -> f64 {
+        milliseconds.min(self.longest_us as f64 / 1e3)
     }
 
     fn percentile(&self, statistic: Statistic) -> Figure {
-        // The histogram rounds up, which must not make a wait longer than the fans' patience.
-        let least = self.waits.at_least(statistic).min(self.longest_us as f64 / 1e3);
+        let least = self.capped(self.waits.at_least(statistic));
         let samples = self.waits.count();
         let figure = Figure { is_uncertain: samples < statistic.operations_min(), ..Figure::milliseconds(least).based_on(samples) };
         if self.waits.is_lower_bound(statistic) { figure.up_to(self.waits.at_most(statistic), Unfinished::Waits) } else { figure }
@@ -148,7 +173,7 @@ impl FateTable {
     pub(crate) fn of_orders(samples: impl Iterator<Item = Sample>, bound: Duration) -> Option<Self> {
         let mut tally = WaitTally::new(bound);
         samples.filter_map(|sample| Wait::of_order(&sample)).for_each(|wait| tally.add(wait));
-        let table = tally.into_table(Demand::Orders);
+        let table = tally.into_table(Demand::Orders, 0);
         (table.total() > 0).then_some(table)
     }
 
@@ -164,6 +189,20 @@ impl FateTable {
         self.rows.iter().find(|row| row.fate == fate)
     }
 
+    /// A fan or an order without an outcome might have had any.
+    fn without_outcome(&self) -> u64 {
+        self.count(Fate::NeverArrived) + self.count(Fate::Unfinished) + self.count(Fate::Shed)
+    }
+
+    /// How many waits a row may lack. Those who gave up or failed never got their response, so losing the slowest fans or orders must not
+    /// make the waits for a response look short.
+    fn missing_from(&self, fate: Fate) -> u64 {
+        match fate {
+            Fate::GaveUp | Fate::Failed => self.without_outcome(),
+            _ => self.without_outcome() + self.count(Fate::GaveUp) + self.count(Fate::Failed),
+        }
+    }
+
     /// How many waited longer than the bound, whatever their outcome.
     pub(crate) fn over_bound(&self) -> Figure {
         let ranges = self.rows.iter().filter_map(|row| row.waits.as_ref()).map(|waits| waits.over_bound.range());
@@ -175,9 +214,8 @@ impl FateTable {
         if metric.demand() != self.of {
             return Err(NotMeasured::OtherDemand(self.of));
         }
-        // A fan or an order without an outcome might have had any, so a count holds only if it would hold with them too.
         let never_arrived = self.count(Fate::NeverArrived);
-        let without_outcome = never_arrived + self.count(Fate::Unfinished) + self.count(Fate::Shed);
+        let without_outcome = self.without_outcome();
         let widened = |figure: Figure, more: u64| {
             let most = figure.range()[1] + more as f64;
             figure.up_to(most, Unfinished::Waits).based_on(self.total())
@@ -187,11 +225,7 @@ impl FateTable {
         let left_early = self.row(Fate::GaveUp).filter(|_| self.of == Demand::Fans);
         let gave_up = left_early.map_or(0, |row| row.count);
         let gave_up_late = left_early.and_then(|row| row.waits.as_ref()).map_or(0, |waits| waits.over_bound.value as u64);
-        let percentile = |figure: Figure, fate: Fate, tail_share: f64| {
-            let unanswered = without_outcome + if fate == Fate::GaveUp { 0 } else { gave_up };
-            let could_fill_tail = unanswered as f64 > tail_share * (self.count(fate) + unanswered) as f64;
-            if could_fill_tail { figure.up_to(f64::INFINITY, Unfinished::Waits) } else { figure }
-        };
+        let percentile = |figure: Figure, at_most_ms: Option<f64>| figure.up_to(at_most_ms.unwrap_or(f64::INFINITY), Unfinished::Waits);
         Ok(match metric {
             FateMetric::WaitedOverBound(_) => widened(self.over_bound(), never_arrived + gave_up.saturating_sub(gave_up_late)),
             FateMetric::Overtaken => widened(of_crowd(&self.overtaken)?, without_outcome),
@@ -201,11 +235,40 @@ impl FateTable {
                 let exact = |count: u64| Figure::exact(count as f64, Unit::Count);
                 match column {
                     FateColumn::Count => widened(exact(self.count(fate)), without_outcome),
-                    FateColumn::WaitedOverBound => widened(waits.map_or_else(|| exact(0), |waits| waits.over_bound), without_outcome),
-                    FateColumn::P50 => percentile(waits.ok_or(NotMeasured::NoSuchFate)?.p50, fate, 0.5),
-                    FateColumn::P99 => percentile(waits.ok_or(NotMeasured::NoSuchFate)?.p99, fate, 0.01),
+                    FateColumn::WaitedOverBound => {
+                        widened(waits.map_or_else(|| exact(0), |waits| waits.over_bound), self.missing_from(fate))
+                    }
+                    FateColumn::P50 => waits.map(|waits| percentile(waits.p50, waits.p50_at_most_ms)).ok_or(NotMeasured::NoSuchFate)?,
+                    FateColumn::P99 => waits.map(|waits| percentile(waits.p99, waits.p99_at_most_ms)).ok_or(NotMeasured::NoSuchFate)?,
                 }
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The range of a figure of those who got tickets. Each group has its size, its fate and its wait in milliseconds.
+    fn range(demand: Demand, column: FateColumn, groups: &[(usize, Fate, u64)]) -> [f64; 2] {
+        let mut tally = WaitTally::new(Duration::from_secs(1));
+        for &(size, fate, ms) in groups {
+            let wait = Wait { fate, microseconds: ms * 1_000, is_lower_bound: false };
+            (0..size).for_each(|_| tally.add(wait));
+        }
+        let figure = tally.into_table(demand, 0).measure(FateMetric::Cell(demand, Fate::GotTickets, column)).unwrap();
+        figure.range().map(f64::round)
+    }
+
+    #[test]
+    fn losing_the_slowest_does_not_shorten_the_waits_of_a_row() {
+        for (demand, lost) in [(Demand::Fans, Fate::GaveUp), (Demand::Orders, Fate::GaveUp), (Demand::Orders, Fate::Failed)] {
+            let sale = |slowest| [(986, Fate::GotTickets, 10), (6, Fate::GotTickets, 2_000), (8, slowest, 9_000)];
+            assert_eq!(range(demand, FateColumn::WaitedOverBound, &sale(Fate::GotTickets)), [14.0, 14.0]);
+            assert_eq!(range(demand, FateColumn::WaitedOverBound, &sale(lost)), [6.0, 14.0]);
+            assert_eq!(range(demand, FateColumn::P99, &sale(lost)), [10.0, 2_000.0]);
+            assert_eq!(range(demand, FateColumn::P50, &sale(lost)), [10.0, 10.0]);
+        }
     }
 }

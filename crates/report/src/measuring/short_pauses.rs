@@ -4,8 +4,11 @@
 //! or by the operations that they actually delayed.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use ticketcd_base::settings::fate::{Fate, FateColumn, FateMetric};
 use ticketcd_base::settings::metric::{Clock, Metric, Statistic, Timed, Unit};
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::driver::{DriverIndex, Paused};
 use ticketcd_history::{Nanos, seconds};
 
@@ -74,24 +77,42 @@ impl ShortPauses {
     }
 
     /// The best value that a metric might have had without the pauses. `None` if they cannot have changed it.
-    pub(crate) fn best_without(&self, metric: Metric, value: f64, window: &Window, samples: &Spool<Sample>) -> Option<f64> {
+    pub(crate) fn best_without(
+        &self,
+        metric: Metric,
+        value: f64,
+        window: &Window,
+        samples: &Spool<Sample>,
+        wait_bound: Duration,
+    ) -> Option<f64> {
         let worst = self.worst(window)?;
         let are_frequent = worst.are_frequent();
+        // A process that is often stopped may fall behind its schedule, and that queue is not etcd's either.
+        let own_clock = |clock| if are_frequent { Clock::Service } else { clock };
+        let in_proportion = value * (1.0 - worst.share) - worst.longest_ms;
+        let orders = samples.due(window.due()).filter(|sample| sample.purpose == Purpose::Purchase);
         let samples = samples.due(window.due()).filter(|sample| sample.counts_in(window));
         match metric {
             Metric::Latency { operation, clock, statistic }
                 if !matches!(operation, Timed::Delivery(_)) && statistic != Statistic::Stddev =>
             {
                 let timed = samples.filter(|sample| sample.is_of(operation) && sample.microseconds(clock).is_some());
-                // A process that is often stopped may fall behind its schedule, and that queue is not etcd's either.
-                let own_clock = if are_frequent { Clock::Service } else { clock };
                 let with_pauses = milliseconds_of(statistic, timed.clone().map(|sample| sample.took_us(clock)))?;
-                let without_pauses = milliseconds_of(statistic, timed.map(|sample| self.running_us(&sample, own_clock)))?;
+                let without_pauses = milliseconds_of(statistic, timed.map(|sample| self.running_us(&sample, own_clock(clock))))?;
                 Some(value - (with_pauses - without_pauses))
             }
+            Metric::Fates(FateMetric::WaitedOverBound(_) | FateMetric::Cell(_, _, FateColumn::WaitedOverBound)) => {
+                let is_long = |microseconds| Duration::from_micros(microseconds) > wait_bound;
+                let is_own = |order: &Sample| is_long(order.response_us) && !is_long(self.running_us(order, own_clock(Clock::Response)));
+                Some(value - orders.filter(is_own).count() as f64)
+            }
+            Metric::Fates(FateMetric::Cell(_, _, FateColumn::P50 | FateColumn::P99)) => Some(in_proportion),
             _ if !are_frequent => None,
             Metric::ShedShare => Some(0.0),
-            Metric::FailedShare | Metric::UnknownShare | Metric::FailedRequests => {
+            Metric::FailedShare
+            | Metric::UnknownShare
+            | Metric::FailedRequests
+            | Metric::Fates(FateMetric::Cell(_, Fate::GaveUp | Fate::Failed, FateColumn::Count) | FateMetric::ChargedAfterLeaving) => {
                 let failed = samples.filter(|sample| sample.outcome.is_failure());
                 let is_own = |sample: &Sample| {
                     sample.outcome == Outcome::TimedOut && 2 * self.running_us(sample, Clock::Service) <= sample.service_us
@@ -102,7 +123,7 @@ impl ShortPauses {
             Metric::Members(_) => None,
             // Timers decide these, and they keep running. Only the moments at which their beginning and their end are seen can be late.
             Metric::Outage(_) | Metric::LeaderOutage | Metric::Recovery | Metric::LeaseLateness => Some(value - 2.0 * worst.longest_ms),
-            _ if metric.unit() == Unit::Milliseconds => Some(value * (1.0 - worst.share) - worst.longest_ms),
+            _ if metric.unit() == Unit::Milliseconds => Some(in_proportion),
             // The load needs time to get going after each pause, so allow for that loss twice.
             _ if metric.unit() == Unit::PerSecond => Some(value / (1.0 - worst.share).powi(2).max(f64::EPSILON)),
             _ => None,

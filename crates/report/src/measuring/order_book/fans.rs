@@ -14,7 +14,7 @@ use ticketcd_judge::core::Sorter;
 
 use super::web_shop::WebShopBooks;
 use super::{Order, Orders, joined};
-use crate::measuring::fates::{FateRow, FateTable, Wait, WaitTally, count_up_to};
+use crate::measuring::fates::{FateTable, Wait, WaitTally, count_up_to};
 use crate::measuring::figure::Unfinished;
 use crate::measuring::orders::OrderResult;
 use crate::measuring::statistics::Statistics;
@@ -206,8 +206,10 @@ impl Orders {
         let mut waits = WaitTally::new(statistics.wait_bound());
         let mut overtaken = HarmCount::default();
         let mut charged = HarmCount::default();
+        let mut arrived = 0;
         queue.decide(joined(&mut parts, statistics), |order| {
             if let (Some(wait), Some(harms)) = (order.wait, order.harms) {
+                arrived += 1;
                 waits.add(wait);
                 overtaken.add(harms.is_overtaken);
                 charged.add(harms.is_charged_after_leaving);
@@ -215,13 +217,7 @@ impl Orders {
         });
 
         let figure = |harm: HarmCount| Some(count_up_to(harm.certain, harm.unknown, Unfinished::UnlistedOrders));
-        let mut table =
-            FateTable { overtaken: figure(overtaken), charged_after_leaving: figure(charged), ..waits.into_table(Demand::Fans) };
-        let arrived = table.total();
-        let never_arrived = u64::from(crowd.fans).saturating_sub(arrived);
-        if never_arrived > 0 {
-            table.rows.push(FateRow { fate: Fate::NeverArrived, count: never_arrived, waits: None });
-        }
-        (arrived > 0).then_some(table)
+        let table = waits.into_table(Demand::Fans, u64::from(crowd.fans).saturating_sub(arrived));
+        (arrived > 0).then(|| FateTable { overtaken: figure(overtaken), charged_after_leaving: figure(charged), ..table })
     }
 }

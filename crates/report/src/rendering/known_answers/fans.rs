@@ -8,7 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::fate::Fate;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
+use ticketcd_history::driver::Paused;
 use ticketcd_history::event::Event;
+use ticketcd_history::impact::{HeldBack, Impact};
 use ticketcd_history::program::ProgramInfo;
 use ticketcd_history::run_info::{CrowdInfo, FORMAT_VERSION, RunInfo};
 use ticketcd_history::web_shop::{ListedOrder, Offer, WebShopEvent, WebShopInfo};
@@ -240,7 +242,12 @@ fn the_table_and_the_export_agree_with_the_naive_definition() {
 
 /// A web shop with two tickets. Each fan asks for one, and has its arrival and its end in milliseconds.
 fn web_sale(fans: &[(Nanos, Nanos, OrderOutcome)], listed: Option<&[u32]>) -> Run {
+    web_sale_with(Vec::new(), fans, listed)
+}
+
+fn web_sale_with(further: Vec<Event>, fans: &[(Nanos, Nanos, OrderOutcome)], listed: Option<&[u32]>) -> Run {
     let mut events = History::lasting(10_000 * MS).events;
+    events.extend(further);
     let offer = Offer { event: "e".into(), kind: "pink".into(), total: 2, price_cents: 100, ..Offer::default() };
     events.insert(0, Event::WebShop(Box::new(WebShopEvent::Offered(offer))));
     for ((arrival, end, outcome), buyer) in fans.iter().cloned().zip(0..) {
@@ -285,4 +292,18 @@ fn fans_who_arrive_together_do_not_overtake_each_other() {
     let overtaken =
         |arrival| measured(&web_sale(&[(arrival, 900, OrderOutcome::SoldOut), (5, 10, SOLD), (5, 20, SOLD)], None), "fans.overtaken");
     assert_eq!([4, 5, 6].map(overtaken), [1.0, 0.0, 0.0].map(Some));
+}
+
+#[test]
+fn a_wait_that_ticketcd_may_have_caused_misses_no_objective() {
+    let outcomes = |own_doing: Vec<Event>, end_ms| {
+        let run = web_sale_with(own_doing, &[(1_000, end_ms, SOLD)], None);
+        ["fans.waited_over_bound below 1", "fans.got_tickets.p50 below 1s"].map(|objective| run.decide(objective).outcome)
+    };
+    let pause = || Event::Paused(Paused { from: 1_500 * MS, until: 1_700 * MS, driver: None });
+    let held_back = Impact { held_back: HeldBack { for_leases: 1, ..HeldBack::default() }, ..Impact::default() };
+    assert_eq!(outcomes(Vec::new(), 2_100), [Missed; 2]);
+    assert_eq!(outcomes(vec![pause()], 2_100), [Unknown; 2]);
+    assert_eq!(outcomes(vec![pause()], 3_000), [Missed; 2], "the pause is too short to explain that");
+    assert_eq!(outcomes(vec![Event::Impact(Box::new(held_back))], 3_000), [Unknown; 2]);
 }
