@@ -232,7 +232,7 @@ pub(super) async fn run_matrix(
     let escaped = shown(&completed.matrix)?;
     print_as(judged.json, &completed.matrix, |_, screen| render(&escaped, screen)).inspect_err(record_failure(&completed.directory))?;
     if let Some(best) = best_two(&escaped) {
-        let is_refused = |row: &MatrixRow| row.disturbed_share.is_some() || row.was_slowed || row.figures.is_empty();
+        let is_refused = |row: &MatrixRow| row.disturbed_share.is_some() || row.was_slowed || row.was_frozen || row.figures.is_empty();
         // The answer has said what is wrong with such runs, and a command that we suggest must work.
         let force = if escaped.rows.iter().any(|row| best.contains(&row.variant.as_str()) && is_refused(row)) { " --force" } else { "" };
         let [first, second] = best.map(|variant| shell::word(&completed.directory.join(variant).to_string_lossy()));

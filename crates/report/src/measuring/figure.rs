@@ -284,6 +284,11 @@ impl Figure {
         }
     }
 
+    /// Whether the true value may be any amount lower.
+    pub(crate) fn is_upper_bound(&self) -> bool {
+        matches!(self.precision, Precision::Unprobed { .. })
+    }
+
     /// Whether it is a latency that says nothing about most of its operations, because they failed.
     pub(crate) fn leaves_most_out(&self) -> bool {
         matches!(self.precision, Precision::Operations { timed, unmeasured, .. } if unmeasured.rejected.saturating_sub(unmeasured.declined) > timed)

@@ -16,7 +16,7 @@ use ticketcd_history::annotation::Purpose;
 use super::runs::{plausible, relative};
 use super::side::{Latencies, Run, Side, quantile};
 use super::{ChangeOutcome, MetricChange, metric_of};
-use crate::measuring::figure::{Figure, Precision};
+use crate::measuring::figure::Figure;
 use crate::measuring::figures::{COSTS, FAULTS_MAX};
 use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;
@@ -147,12 +147,10 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
     let delivery = |statistic| Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic };
     let per_run = [Metric::KeysPerSecond, Metric::GrantsPerSecond, delivery(Statistic::P50), delivery(Statistic::P99)];
     measures.extend(per_run.into_iter().filter_map(|metric| once(metric, None)));
-    // An outage that was measured without the probe is only an upper bound, so it says nothing beside one that was measured with it.
-    let is_measured_alike = |metric: &Metric| {
-        runs().filter_map(|run| run.figure(*metric)).map(|figure| matches!(figure.precision, Precision::Unprobed { .. })).all_equal()
-    };
+    // An outage that was measured without the probe is only an upper bound, which says nothing about a change.
+    let is_measured = |metric: &Metric| !runs().filter_map(|run| run.figure(*metric)).any(Figure::is_upper_bound);
     for fault in disturbed_parts(&runs().collect::<Vec<_>>()) {
-        measures.extend(COSTS.into_iter().filter(is_measured_alike).filter_map(|metric| once(metric, fault)));
+        measures.extend(COSTS.into_iter().filter(is_measured).filter_map(|metric| once(metric, fault)));
     }
     let is_of_interest = |metric: &Metric| {
         let has_occurred = runs().any(|run| run.figure(*metric).is_some_and(|figure| figure.value > 0.0));

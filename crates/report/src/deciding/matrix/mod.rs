@@ -20,8 +20,9 @@ use crate::deciding::objectives::ObjectiveResult;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, spreads};
 use crate::deciding::verification::Verification;
-use crate::measuring::bottleneck::{LimitKind, disturbance};
+use crate::measuring::bottleneck::{LimitKind, disturbance, is_disturbance_unknown};
 use crate::measuring::coverage_points::CoveragePoint;
+use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::settling::SteadyState;
 use crate::measuring::statistics::LoadModel;
@@ -128,6 +129,9 @@ pub struct MatrixRow {
     /// Whether ticketcd held operations back to protect an existing cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_slowed: bool,
+    /// Whether a process of ticketcd was frozen or lost for long enough to change the load.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_frozen: bool,
     /// Whether it was a staged sale, which has no latencies, and no rates among its `figures`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_staged: bool,
@@ -196,6 +200,9 @@ pub struct MatrixRow {
     pub figures: BTreeMap<String, f64>,
     /// The names of the figures that are only lower bounds, for example because operations timed out or an outage had not ended.
     pub lower_bounds: BTreeSet<String>,
+    /// The names of the figures that may be any amount lower. These are outages that were measured without the probe.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub upper_bounds: BTreeSet<String>,
     /// The statistics of this row's response time that are only lower bounds.
     pub at_least: Vec<Statistic>,
     /// The number of operations of each kind that the latencies were computed from.
@@ -208,6 +215,9 @@ pub struct MatrixRow {
     /// The share of the CPU time that other programs took, if it was large enough to disturb the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disturbed_share: Option<f64>,
+    /// Whether it could not be measured if other programs disturbed the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_disturbance_unknown: bool,
     /// Whether a check found a violation, even if the scenario waives it.
     pub has_violation: bool,
     /// Whether its variant's strategy is unsafe by design.
@@ -360,6 +370,7 @@ impl MatrixRow {
             rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty() && !result.is_staged).map(str::to_owned),
             disturbed_share: disturbance(&result.resources, result.members.len()),
+            is_disturbance_unknown: is_disturbance_unknown(&result.resources, result.members.len()),
             has_violation: result.first_violation(None).is_some(),
             is_unsafe: false,
             has_missed_deletions: result.load.missed_deletions().is_some(),
@@ -375,7 +386,8 @@ impl MatrixRow {
             local_members: result.members.iter().filter(|member| member.log.is_some() && result.pods.is_empty()).count() as u64,
             processors: result.host.processors.into(),
             figures: if shows_something { steady_figures(result) } else { BTreeMap::new() },
-            lower_bounds: if shows_something { lower_bounds(result) } else { BTreeSet::new() },
+            lower_bounds: if shows_something { names_of(result, Figure::is_open_ended) } else { BTreeSet::new() },
+            upper_bounds: if shows_something { names_of(result, Figure::is_upper_bound) } else { BTreeSet::new() },
             at_least: measured.map(|line| line.at_least.clone()).unwrap_or_default(),
             strategy: result.strategy.clone(),
             etcd_version: result.etcd_version.clone(),
@@ -384,6 +396,7 @@ impl MatrixRow {
             exit_code: result.exit_code,
             stopped_early: result.was_cut_short(),
             was_slowed: result.was_slowed(),
+            was_frozen: result.was_interrupted_by_driver(),
             is_staged: result.is_staged,
             crowd: result.crowd,
             stock: result.tickets.as_ref().map(|tickets| tickets.stock),
@@ -416,8 +429,8 @@ impl MatrixRow {
     }
 }
 
-fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
-    result.figures.of_whole_load().filter(|(_, figure)| figure.is_open_ended()).map(|(name, _)| name.to_owned()).collect()
+fn names_of(result: &RunResult, is_wanted: fn(&Figure) -> bool) -> BTreeSet<String> {
+    result.figures.of_whole_load().filter(|(_, figure)| is_wanted(figure)).map(|(name, _)| name.to_owned()).collect()
 }
 
 /// The figures of a run, with the rates that it had after a slow start.

@@ -60,10 +60,11 @@ pub(crate) struct Ranking<'a> {
 }
 
 impl<'a> Ranking<'a> {
-    /// None unless every variant has the metric.
+    /// None unless every variant has the metric. An upper bound of an outage mostly shows the clients' timeout, so it ranks nothing.
     pub(crate) fn of(variants: &[&'a Variant<'a>], metric: Metric, tested: &Tested) -> Option<Self> {
         let entry = |(position, &variant): (usize, &&'a Variant<'a>)| {
-            Some(Entry { variant, position, figure: variant.median(metric)?, spread: Median::of(variant.values(metric))? })
+            let figure = variant.median(metric).filter(|figure| !figure.is_upper_bound())?;
+            Some(Entry { variant, position, figure, spread: Median::of(variant.values(metric))? })
         };
         let mut entries: Vec<Entry> = variants.iter().enumerate().map(entry).collect::<Option<_>>()?;
         let sign = if metric.is_more_better() { -1.0 } else { 1.0 };

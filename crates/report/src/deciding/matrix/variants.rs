@@ -7,7 +7,7 @@ use super::{INTERRUPTED, MatrixResult, MatrixRow, VariedSetting, worst_code};
 use crate::deciding::result::RunVerdict;
 use crate::deciding::spread::Median;
 use crate::measuring::bottleneck::LimitKind;
-use crate::measuring::figure::Figure;
+use crate::measuring::figure::{Figure, Precision};
 
 pub(crate) struct Variant<'runs> {
     /// What it is called if it has no settings, and in a matrix the name of its directory.
@@ -76,8 +76,19 @@ impl Variant<'_> {
             _ => false,
         });
         let figure = Figure { is_uncertain, ..Figure::exact(Median::of(self.values(metric))?.median, metric.unit()) };
-        Some(figure.at_least_if(self.measured().any(|row| row.lower_bounds.contains(&metric.to_string()))))
+        Some(with_marks(figure, metric, self.measured()))
     }
+}
+
+/// A figure that stands for several runs, with every mark that one of them has for the metric.
+pub(crate) fn with_marks<'a>(figure: Figure, metric: Metric, runs: impl Iterator<Item = &'a MatrixRow>) -> Figure {
+    let name = metric.to_string();
+    let runs = runs.collect_vec();
+    let is_open = runs.iter().any(|row| row.lower_bounds.contains(&name));
+    if runs.iter().any(|row| row.upper_bounds.contains(&name)) {
+        return Figure { precision: Precision::Unprobed { is_open }, ..figure };
+    }
+    figure.at_least_if(is_open)
 }
 
 impl MatrixRow {

@@ -106,7 +106,8 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Op
     if all_runs(variants).any(|row| row.has_missed_deletions) {
         doubts.push("Many deletions found no key, which takes etcd less work. Each run's report counts them.".to_owned());
     }
-    doubts.extend(verdicts(variants).into_iter().chain(disturbance(variants)).chain(slowdown(variants)).chain(shared_machine(variants)));
+    doubts.extend(verdicts(variants));
+    doubts.extend([disturbance, unmeasured_machine, slowdown, freezes, shared_machine].iter().filter_map(|doubt| doubt(variants)));
     doubts.extend(ranking.as_ref().filter(|_| ranked.len() > 1).and_then(next_step));
     let is_clear = doubts.is_empty() && (winners.count() == 1 || variants.len() == 1);
     let tone = match all_runs(variants).any(|row| row.verdict.tone() == BAD) {
@@ -220,6 +221,17 @@ fn slowdown(variants: &[Variant]) -> Option<String> {
     let slowed = all_runs(variants).filter(|row| row.was_slowed).count() as u64;
     let runs = counted(slowed, "run");
     (slowed > 0).then(|| format!("ticketcd slowed down {runs} to protect the cluster, so the figures don't show what the cluster can do."))
+}
+
+fn freezes(variants: &[Variant]) -> Option<String> {
+    let frozen = all_runs(variants).filter(|row| row.was_frozen).count() as u64;
+    (frozen > 0)
+        .then(|| format!("ticketcd was frozen or lost a driver in {}, so the figures include its own delay.", counted(frozen, "run")))
+}
+
+fn unmeasured_machine(variants: &[Variant]) -> Option<String> {
+    let unmeasured = all_runs(variants).filter(|row| row.is_disturbance_unknown).count() as u64;
+    (unmeasured > 0).then(|| format!("ticketcd could not measure whether other programs disturbed {}.", counted(unmeasured, "run")))
 }
 
 pub(crate) fn disturbance(variants: &[Variant]) -> Option<String> {

@@ -6,7 +6,7 @@ use ticketcd_history::run_info::Profile;
 
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::matrix::criteria::{FANS_OVER_BOUND, WRITE_OUTAGE};
-use crate::deciding::matrix::variants::{Variant, all_runs};
+use crate::deciding::matrix::variants::{Variant, all_runs, with_marks};
 use crate::deciding::result::DEVELOPMENT_BUILD;
 use crate::measuring::figure::Figure;
 use crate::numbers::{counted, percent, seconds};
@@ -36,11 +36,10 @@ pub(super) fn cost_to_fans(variants: &[Variant]) -> Option<String> {
 fn range(variants: &[Variant], metric: Metric) -> Option<String> {
     let runs = || variants.iter().flat_map(Variant::measured);
     let (lowest, highest) = runs().filter_map(|row| row.figure(metric)).minmax().into_option()?;
-    let is_open = runs().any(|row| row.lower_bounds.contains(&metric.to_string()));
     let [least, most] = [lowest, highest].map(|value| Figure::exact(value, metric.unit()));
     let is_same = least.with_unit() == most.with_unit();
-    let most = most.at_least_if(is_open).with_unit();
-    Some(if is_same { most } else { format!("{} to {most}", least.with_unit()) })
+    let most = with_marks(most, metric, runs());
+    Some(if is_same || most.is_upper_bound() { most.with_unit() } else { format!("{} to {}", least.with_unit(), most.with_unit()) })
 }
 
 /// The sale that the runs have in common, and whether it stayed correct, for a reader who has not seen the command.

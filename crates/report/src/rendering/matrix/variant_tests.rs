@@ -449,6 +449,27 @@ fn the_cost_of_a_fault_includes_the_worst_run_and_a_violation_is_not_called_clea
 }
 
 #[test]
+fn an_outage_that_is_only_an_upper_bound_keeps_its_mark_and_ranks_nothing() {
+    let mut matrix = crowds();
+    for row in &mut matrix.rows {
+        row.upper_bounds.insert("outage.write.max".to_owned());
+    }
+    let text = words(&render(&matrix, Screen::none())).join(" ");
+    assert!(text.contains("the write outage lasted at most 1.4 s") && text.contains("≤1.4 s"), "{text}");
+    assert!(!text.contains("lowest write outage"), "{text}");
+}
+
+#[test]
+fn the_answer_admits_a_freeze_and_a_machine_that_was_not_measured() {
+    let mut matrix = crowds();
+    matrix.rows[0].was_frozen = true;
+    matrix.rows[1].is_disturbance_unknown = true;
+    let text = words(&render(&matrix, Screen::none())).join(" ");
+    assert!(text.contains("ticketcd was frozen or lost a driver in 1 run"), "{text}");
+    assert!(text.contains("could not measure whether other programs disturbed 1 run"), "{text}");
+}
+
+#[test]
 fn a_named_metric_ranks_the_variants() {
     let matrix = MatrixResult { metric: Some("fans.got_tickets.p99".to_owned()), ..crowds() };
     let text = render(&matrix, Screen::none());
