@@ -28,18 +28,32 @@ pub struct MetricSpread {
     pub confidence: f64,
     /// Whether the figure of any run is a lower bound, so that the true median and interval may be higher.
     pub is_lower_bound: bool,
+    /// Whether the figure of any run is an upper bound, so that they may be lower.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_upper_bound: bool,
 }
 
 /// The spread of every metric that any of these runs has, in the order in which metrics are listed.
 pub fn spreads<'run>(
     runs: impl Iterator<Item = &'run BTreeMap<String, f64>> + Clone,
     is_lower_bound: impl Fn(&str) -> bool,
+    is_upper_bound: impl Fn(&str) -> bool,
 ) -> Vec<MetricSpread> {
     let spread = |(metric, name): (Metric, String)| {
         let values: Vec<f64> = runs.clone().filter_map(|figures| figures.get(&name).copied()).collect();
         let runs = values.len() as u64;
         let Median { median, low, high, confidence } = Median::of(values)?;
-        Some(MetricSpread { is_lower_bound: is_lower_bound(&name), metric: name, unit: metric.unit(), runs, median, low, high, confidence })
+        Some(MetricSpread {
+            is_lower_bound: is_lower_bound(&name),
+            is_upper_bound: is_upper_bound(&name),
+            metric: name,
+            unit: metric.unit(),
+            runs,
+            median,
+            low,
+            high,
+            confidence,
+        })
     };
     Metric::all().filter_map(spread).collect()
 }
@@ -94,7 +108,7 @@ mod tests {
     fn of(values: &[f64]) -> Option<MetricSpread> {
         let runs: Vec<BTreeMap<String, f64>> =
             values.iter().map(|value| BTreeMap::from([("operations_per_second".to_owned(), *value)])).collect();
-        spreads(runs.iter(), |_| false).pop()
+        spreads(runs.iter(), |_| false, |_| false).pop()
     }
 
     #[test]

@@ -19,6 +19,7 @@ use crate::deciding::matrix::{LEADER_SHARE_DIFFERENCE_MAX, leader_share, places_
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::{disturbance, is_disturbance_unknown};
 use crate::measuring::figure::Figure;
+use crate::measuring::figures::COSTS;
 use crate::measuring::settling::SteadyState;
 
 /// A kind of operation that the baseline's runs made less often than this may be missing from a candidate's run by chance.
@@ -228,6 +229,7 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure],
         // A rate search is about its capacity, so it cannot pass on the members' memory alone.
         required.extend(runs().any(|run| run.result.capacity.is_some()).then(|| Metric::Capacity.to_string()));
         required.extend(vanished(comparison, baseline, candidate));
+        required.extend(grown_upper_bounds(rule, baseline, candidate));
         // The first line reports one check, which should be the largest change.
         let largest_first = comparison.metrics.iter().sorted_by(|one, other| other.change.abs().total_cmp(&one.change.abs()));
         others.extend(largest_first.filter(|change| change.of() != Some(Metric::FailedShare)).map(|change| &change.metric));
@@ -302,6 +304,19 @@ fn vanished(comparison: &Comparison, baseline: &Side, candidate: &Side) -> Vec<S
     let is_lacking = |metric: Metric| candidate.iter().any(|run| run.figure(metric).is_none());
     let lacking = of_baseline.filter(|metric| is_lacking(*metric) && is_common(*metric));
     lacking.map(|metric| metric.to_string()).collect()
+}
+
+/// The costs of faults that are not compared because they are only upper bounds, but have grown beyond the threshold. They can prove no
+/// regression, and must not pass either.
+fn grown_upper_bounds(rule: &GateRule, baseline: &Side, candidate: &Side) -> Vec<String> {
+    let has_faults = candidate.iter().any(|run| !run.result.faults.is_empty());
+    let has_grown = |metric: &Metric| {
+        let [before, after] = [baseline, candidate].map(|side| side.iter().filter_map(|run| run.figure(*metric)).collect_vec());
+        let mean = |figures: &[&Figure]| figures.iter().map(|figure| figure.value).mean();
+        before.iter().chain(&after).any(|figure| figure.is_upper_bound())
+            && mean(&after) > mean(&before) * (1.0 + rule.threshold.max(SPREAD_OF_RUNS))
+    };
+    COSTS.into_iter().filter(|metric| has_faults && has_grown(metric)).map(|metric| metric.to_string()).collect()
 }
 
 /// Whether the runs suggest a regression beyond the threshold. Among many metrics some are always beyond it by chance, so one that the user

@@ -349,7 +349,8 @@ impl MatrixResult {
         self.rows.push(MatrixRow { settings: settings.clone(), is_unsafe, ..row });
         let figures = self.rows.iter().filter(|row| row.variant == variant).map(|row| &row.figures);
         let is_lower_bound = |metric: &str| self.rows.iter().any(|row| row.variant == variant && row.lower_bounds.contains(metric));
-        let metrics = spreads(figures, is_lower_bound);
+        let is_upper_bound = |metric: &str| self.rows.iter().any(|row| row.variant == variant && row.upper_bounds.contains(metric));
+        let metrics = spreads(figures, is_lower_bound, is_upper_bound);
         match self.variants.iter_mut().find(|known| known.variant == variant) {
             Some(known) => known.metrics = metrics,
             None => self.variants.push(VariantResult { metrics, ..VariantResult::planned(variant, settings) }),

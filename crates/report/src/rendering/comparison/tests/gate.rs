@@ -219,3 +219,18 @@ fn searches_pass_only_by_their_capacity() {
     expect(gated(&baseline, &side(10, 500.0, true), &[], false), 2, "any amount higher");
     expect(gated(&side(0, 1_000.0, true), &side(10, 1_000.0, true), &[], false), 2, "any amount higher");
 }
+
+#[test]
+fn an_outage_that_is_only_an_upper_bound_can_neither_fail_nor_grow_unnoticed() {
+    let unprobed = |first: u64, seconds: f64| {
+        let run = |number| {
+            let mut made = leaderless(number, 1.0, false);
+            let outage = Outage { start_seconds: 3.0, seconds, is_lower_bound: false, is_upper_bound: true };
+            made.result.availability.as_mut().unwrap().whole.write_outage = Some(outage);
+            made
+        };
+        (first..first + 6).map(run).collect::<Vec<_>>()
+    };
+    expect(gated(&unprobed(1, 1.0), &unprobed(11, 1.0), &[], false), 0, "no regression");
+    expect(gated(&unprobed(1, 1.0), &unprobed(11, 8.0), &[], false), 2, "outage.write.max");
+}
