@@ -221,13 +221,12 @@ impl FateTable {
             figure.up_to(most, Unfinished::Waits).based_on(self.total())
         };
         let of_crowd = |figure: &Option<Figure>| figure.clone().ok_or(NotMeasured::OtherDemand(self.of));
-        // Fans who gave up never got their response. An impatient crowd must not make the waits look short.
-        let left_early = self.row(Fate::GaveUp).filter(|_| self.of == Demand::Fans);
-        let gave_up = left_early.map_or(0, |row| row.count);
-        let gave_up_late = left_early.and_then(|row| row.waits.as_ref()).map_or(0, |waits| waits.over_bound.value as u64);
+        // Those who gave up or failed within the bound might have waited beyond it for a response.
+        let ended_early = |row: &FateRow| row.count - row.waits.as_ref().map_or(0, |waits| waits.over_bound.range()[1] as u64);
+        let unanswered: u64 = [Fate::GaveUp, Fate::Failed].into_iter().filter_map(|fate| self.row(fate)).map(ended_early).sum();
         let percentile = |figure: Figure, at_most_ms: Option<f64>| figure.up_to(at_most_ms.unwrap_or(f64::INFINITY), Unfinished::Waits);
         Ok(match metric {
-            FateMetric::WaitedOverBound(_) => widened(self.over_bound(), never_arrived + gave_up.saturating_sub(gave_up_late)),
+            FateMetric::WaitedOverBound(_) => widened(self.over_bound(), never_arrived + unanswered),
             FateMetric::Overtaken => widened(of_crowd(&self.overtaken)?, without_outcome),
             FateMetric::ChargedAfterLeaving => widened(of_crowd(&self.charged_after_leaving)?, without_outcome),
             FateMetric::Cell(_, fate, column) => {
@@ -250,14 +249,19 @@ impl FateTable {
 mod tests {
     use super::*;
 
-    /// The range of a figure of those who got tickets. Each group has its size, its fate and its wait in milliseconds.
+    /// The range of a figure of those who got tickets.
     fn range(demand: Demand, column: FateColumn, groups: &[(usize, Fate, u64)]) -> [f64; 2] {
+        range_of(FateMetric::Cell(demand, Fate::GotTickets, column), groups)
+    }
+
+    /// Each group has its size, its fate and its wait in milliseconds.
+    fn range_of(metric: FateMetric, groups: &[(usize, Fate, u64)]) -> [f64; 2] {
         let mut tally = WaitTally::new(Duration::from_secs(1));
         for &(size, fate, ms) in groups {
             let wait = Wait { fate, microseconds: ms * 1_000, is_lower_bound: false };
             (0..size).for_each(|_| tally.add(wait));
         }
-        let figure = tally.into_table(demand, 0).measure(FateMetric::Cell(demand, Fate::GotTickets, column)).unwrap();
+        let figure = tally.into_table(metric.demand(), 0).measure(metric).unwrap();
         figure.range().map(f64::round)
     }
 
@@ -269,6 +273,7 @@ mod tests {
             assert_eq!(range(demand, FateColumn::WaitedOverBound, &sale(lost)), [6.0, 14.0]);
             assert_eq!(range(demand, FateColumn::P99, &sale(lost)), [10.0, 2_000.0]);
             assert_eq!(range(demand, FateColumn::P50, &sale(lost)), [10.0, 10.0]);
+            assert_eq!(range_of(FateMetric::WaitedOverBound(demand), &[(6, Fate::GotTickets, 2_000), (8, lost, 10)]), [6.0, 14.0]);
         }
     }
 }
