@@ -114,6 +114,7 @@ fn what_makes_no_sense_is_refused_at_its_key() {
         ("load.strategy.batched.max_txn_ops = 129", "load.strategy.batched.max_txn_ops"),
         ("load.alternatives.batched.max_txn_ops = 129", "load.alternatives.batched.max_txn_ops"),
         ("cluster.flags = [\"--max-txn-ops=64\"]\nload.strategy = \"batched\"", "load.strategy.batched.max_txn_ops"),
+        ("cluster.flags = [\"--max-learners=0\"]\ncluster.grows = true", "cluster.grows"),
         ("load.strategy.sharded.shards = 65", "load.strategy.sharded.shards"),
         ("load.types_max = 3\nload.strategy.sharded.shards = 64", "load.strategy.sharded.shards"),
         ("load.strategy.command.run = []", "load.strategy.command.run"),

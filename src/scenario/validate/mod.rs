@@ -105,6 +105,10 @@ fn faults(scenario: &Scenario, members: u8) -> Checked {
         let problem = Problem::new("cluster.grows", "cannot be combined with a restore, which would give the cluster another id");
         return Err(problem.help("omit it"));
     }
+    if scenario.cluster.grows && !scenario.cluster.limits().accepts_learners {
+        let problem = Problem::new("cluster.grows", "adds each member as a learner, which --max-learners=0 forbids");
+        return Err(problem.help("omit one of them"));
+    }
     if scenario.load.ends_with_faults && scenario.faults.is_empty() {
         let problem =
             Problem::new("load.ends_with_faults", "the load cannot end with the faults, because the scenario has no scheduled fault");
