@@ -223,7 +223,14 @@ fn whole_run() -> RunResult {
     RunResult {
         verdict: RunVerdict::Pass,
         exit_code: 0,
-        tickets: Some(TicketsResult { stock: 90_000, sold: 7_713, types: 150, types_sold_out: 9, types_sold_out_in_faults: 2 }),
+        tickets: Some(TicketsResult {
+            stock: 90_000,
+            sold: 7_713,
+            types: 150,
+            types_sold_out: 9,
+            types_sold_out_in_faults: 2,
+            last_sale_seconds: None,
+        }),
         load,
         fates: Some(fates()),
         availability: Some(LoadAvailability { whole: cost, retried_requests: 4, ..LoadAvailability::default() }),

@@ -431,7 +431,7 @@ impl RunVerdict {
 }
 
 /// How much of the stock was sold, by the purchase records.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TicketsResult {
     /// Tickets that exist, of all events.
     pub stock: u64,
@@ -443,6 +443,8 @@ pub struct TicketsResult {
     pub types_sold_out: u64,
     /// Of these, the ones that sold out while a fault was active.
     pub types_sold_out_in_faults: u64,
+    /// How long after the start of the measurement window the last sale was stored. Its buyer may have learnt of it much later.
+    pub last_sale_seconds: Option<f64>,
 }
 
 /// A member.

@@ -44,6 +44,6 @@ impl<'run> Facts<'run> {
         let tickets = self.result.tickets.as_ref()?;
         let load = &self.result.load;
         let is_known = self.has_crowd() && tickets.sold == tickets.stock && load.seconds_after_sale() > 0.0;
-        is_known.then(|| load.rate_seconds())
+        tickets.last_sale_seconds.filter(|_| is_known)
     }
 }

@@ -461,7 +461,8 @@ mod tests {
         script.fairness.buyers_tried = 1;
         script.in_flight_peak = Some(InFlight { orders: 1, transactions: 1, requests: 1 });
         assert_eq!(of_load(&script, "Concurrency"), format!("1 buyer, {NO_RACES}"));
-        let sales = TicketsResult { stock: 210, sold: 83, types: 3, types_sold_out: 0, types_sold_out_in_faults: 0 };
+        let sales =
+            TicketsResult { stock: 210, sold: 83, types: 3, types_sold_out: 0, types_sold_out_in_faults: 0, last_sale_seconds: None };
         let checks = vec![finding("refusal", Verdict::Pass, &[("refused_with_none_left", 58)])];
         let load = LoadResult { cancelled: 40, ..script };
         let held = RunResult { tickets: Some(sales), strategy: StrategyName::Hold, checks, load, ..RunResult::default() };
@@ -485,7 +486,8 @@ mod tests {
     #[test]
     fn a_sale_whose_tickets_have_come_back_was_sold_out_only_at_one_point() {
         let line = |sold| {
-            let sale = Some(TicketsResult { stock: 10, sold, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+            let sale =
+                Some(TicketsResult { stock: 10, sold, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0, last_sale_seconds: None });
             tickets::line(Facts::from(&RunResult {
                 tickets: sale,
                 load: LoadResult { sold: 20, cancelled: 14, ..LoadResult::default() },

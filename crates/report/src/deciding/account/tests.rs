@@ -186,7 +186,8 @@ fn a_load_that_ends_before_its_duration_or_total_is_marked_whatever_stopped_it()
         let result = RunResult { requested, stopped_early, ..RunResult::default() };
         assert_eq!((result.stopped_early, result.was_cut_short()), (is_marked, is_marked), "{amounts:?}");
     }
-    let tickets = Some(TicketsResult { stock: 5, sold: 5, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+    let tickets =
+        Some(TicketsResult { stock: 5, sold: 5, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0, last_sale_seconds: None });
     let result = RunResult { tickets, checks: vec![finding("ledger", Verdict::Violation, &[])], ..RunResult::default() };
     let note = |amounts| planned_end((&result).into(), &statistics(&[]), amounts).map(|note| note.to_string());
     assert_eq!(note(lasting(10)), None);
@@ -199,7 +200,8 @@ fn a_load_that_ends_before_its_duration_or_total_is_marked_whatever_stopped_it()
 fn a_sale_that_is_to_sell_out_is_unknown_unless_it_did() {
     let statistics = statistics(&[]);
     let verdict = |sold, types_sold_out, total| {
-        let tickets = Some(TicketsResult { stock: 5, sold, types: 1, types_sold_out, types_sold_out_in_faults: 0 });
+        let tickets =
+            Some(TicketsResult { stock: 5, sold, types: 1, types_sold_out, types_sold_out_in_faults: 0, last_sale_seconds: None });
         let result = RunResult { tickets, ..RunResult::default() };
         let amounts = Amounts { ends_sold_out: true, total, ..Amounts::default() };
         entries((&result).into(), &statistics, amounts)[0].verdict()
@@ -226,7 +228,8 @@ fn a_sale_that_a_recount_shows_as_sold_out_has_not_stalled() {
     let mut statistics = statistics(&[]);
     statistics.stopped = Some(LoadStopped::Stalled { waited: 10_000 * MS });
     let has_stalled = |sold| {
-        let tickets = Some(TicketsResult { stock: 5, sold, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+        let tickets =
+            Some(TicketsResult { stock: 5, sold, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0, last_sale_seconds: None });
         let result = RunResult { tickets, checks: vec![finding("divergence", Verdict::Violation, &[])], ..RunResult::default() };
         matches!(load((&result).into(), &statistics, Amounts::default()), Outcome::NotTested(Gap::Stalled, _))
     };

@@ -285,12 +285,14 @@ fn trouble(fault: &FaultHistory, statistics: &Statistics) -> Option<String> {
 
 fn tickets(sales: &TicketSales, timeline: &Timeline) -> TicketsResult {
     let in_faults = sales.sold_out_at.iter().filter(|at| timeline.disturbed(**at, at.saturating_add(1), 0));
+    let last_sale = sales.curve.last().zip(timeline.load()).and_then(|(point, load)| point.at.checked_sub(load.from));
     TicketsResult {
         stock: sales.stock,
         sold: sales.sold,
         types: sales.types,
         types_sold_out: sales.sold_out_at.len() as u64,
         types_sold_out_in_faults: in_faults.count() as u64,
+        last_sale_seconds: last_sale.map(ticketcd_history::seconds),
     }
 }
 

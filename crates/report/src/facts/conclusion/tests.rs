@@ -38,7 +38,8 @@ fn naive(types: u64) -> RunResult {
         found("revenue", &["counters_differ_from_records"], &[]),
     ];
     let revenue = vec![RevenueRow { counters_cents: 100, records_cents: 531_910, receipts_cents: 531_910, ..RevenueRow::default() }];
-    let tickets = Some(TicketsResult { stock: 1_000, sold: 500, types, types_sold_out: 2, types_sold_out_in_faults: 0 });
+    let tickets =
+        Some(TicketsResult { stock: 1_000, sold: 500, types, types_sold_out: 2, types_sold_out_in_faults: 0, last_sale_seconds: None });
     RunResult { revenue, tickets, ..violated("naive", checks) }
 }
 
@@ -128,7 +129,14 @@ fn the_shop_is_blamed_only_if_the_checks_clear_etcd() {
 fn lost_orders(evidence: &[(&str, u64)], mut others: Vec<Finding>) -> RunResult {
     others.insert(0, found("ledger", &["lost_order"], evidence));
     others[0].anomalies[0].count = 424;
-    let tickets = Some(TicketsResult { stock: 5_000, sold: 5_000, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+    let tickets = Some(TicketsResult {
+        stock: 5_000,
+        sold: 5_000,
+        types: 1,
+        types_sold_out: 1,
+        types_sold_out_in_faults: 0,
+        last_sale_seconds: None,
+    });
     RunResult { tickets, ..violated("seats", others) }
 }
 

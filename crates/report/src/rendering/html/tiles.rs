@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn tickets_that_came_back_in_the_warm_up_qualify_a_sell_out() {
-        let sale = TicketsResult { stock: 10, sold: 6, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 };
+        let sale = TicketsResult { stock: 10, sold: 6, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0, last_sale_seconds: None };
         let mut result = RunResult { tickets: Some(sale), ..RunResult::default() };
         result.load.warm_up.cancelled = 4;
         assert_eq!(tickets(Facts::from(&result)).unwrap().remark, "sold out at one point");

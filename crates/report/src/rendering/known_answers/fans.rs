@@ -307,3 +307,22 @@ fn a_wait_that_ticketcd_may_have_caused_misses_no_objective() {
     assert_eq!(outcomes(vec![pause()], 3_000), [Missed; 2], "the pause is too short to explain that");
     assert_eq!(outcomes(vec![Event::Impact(Box::new(held_back))], 3_000), [Unknown; 2]);
 }
+
+#[test]
+fn a_late_receipt_does_not_lengthen_the_sale() {
+    let mut shop = shop(2);
+    for (fan, kind) in [(0, "pink"), (1, "yellow")] {
+        let order = arrive(&mut shop, fan, kind, 2);
+        serve(&mut shop, order, RequestOutcome::Responded);
+    }
+    shop.wait(PATIENCE);
+    let last_sale = |record: Record| run_of(record, 2).report.result.tickets.unwrap().last_sale_seconds.unwrap();
+    let prompt = shop.finish();
+    let mut late = Record { info: prompt.info.clone(), events: prompt.events.clone() };
+    for event in &mut late.events {
+        if let Event::OrderClosed(closed) = event {
+            closed.done += 3_000 * MS;
+        }
+    }
+    assert_eq!(last_sale(late), last_sale(prompt));
+}

@@ -190,7 +190,8 @@ fn the_events_of_overlapping_faults_are_listed_by_time() {
 #[test]
 fn a_figure_that_violates_something_is_highlighted() {
     let mut result = result();
-    result.tickets = Some(TicketsResult { stock: 88, sold: 183, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+    result.tickets =
+        Some(TicketsResult { stock: 88, sold: 183, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0, last_sale_seconds: None });
     result.checks.push(Finding { name: "oversell".to_owned(), ..found_by_ledger("oversold", "It is oversold.") });
     let missed = |phase: &str| ObjectiveResult {
         bucket: None,
