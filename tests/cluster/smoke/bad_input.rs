@@ -262,7 +262,9 @@ fn the_shorthands_work_on_every_built_in_scenario_and_so_does_their_advice() {
     for scenario in ticketcd::scenario::library().iter().filter(|scenario| !scenario.name.starts_with("exec")) {
         let dry_run =
             |flags: &str| without_etcd(directory.path(), &format!("run {} --dry-run --skip-unavailable-faults {flags}", scenario.name));
-        let ends_sold_out = ticketcd::scenario::load(scenario.name, &[]).unwrap().load.ends_sold_out;
+        let load = ticketcd::scenario::load(scenario.name, &[]).unwrap().load;
+        // These flags replace a crowd with buyers who order until the last ticket is gone.
+        let ends_sold_out = load.ends_sold_out || load.fans.is_some();
         dry_run("--clients 7 --rate 500 --duration 11m")
             .expect_code(0)
             .expect_text(" 7 ")
