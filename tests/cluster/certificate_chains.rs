@@ -99,11 +99,8 @@ async fn both_programs_accept_and_reject_the_same_chains() {
     let server = Server::start(&[]).await;
     let all = [cases::TRUST, cases::PURPOSES, cases::ENCODINGS, cases::ALGORITHMS, cases::NAMES, cases::POLICIES];
     server.compare("localhost", &all.concat());
-    let by_address: [Case; 3] = [
-        (&["", ""], Expected::Accepted),
-        (&["", "subjectAltName=IP:::ffff:127.0.0.1"], Expected::Accepted),
-        (&["", "subjectAltName=DNS:127.0.0.1"], Expected::Rejected("not for 127.0.0.1")),
-    ];
+    let by_address: [Case; 2] =
+        [(&["", ""], Expected::Accepted), (&["", "subjectAltName=DNS:127.0.0.1"], Expected::Rejected("not for 127.0.0.1"))];
     server.compare("127.0.0.1", &by_address);
 }
 

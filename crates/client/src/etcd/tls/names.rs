@@ -167,6 +167,16 @@ fn shown(name: &GeneralName<'_>) -> String {
 mod tests {
     use super::*;
 
+    /// An etcd that was built with Go 1.26 or earlier serves such a certificate. Go 1.27 cannot load it, so the test against `etcdctl`
+    /// cannot have this case.
+    #[test]
+    fn an_ipv4_address_may_be_written_as_ipv6() {
+        let address = std::net::Ipv4Addr::LOCALHOST.to_ipv6_mapped().octets();
+        let names = [GeneralName::IPAddress(&address)];
+        let includes = |host: &str| Names(&names).include(&ServerName::try_from(host).unwrap());
+        assert_eq!(["127.0.0.1", "127.0.0.2"].map(includes), [true, false]);
+    }
+
     /// `etcdctl` takes the name from the endpoint, so the test against it can use no host but `localhost`.
     #[test]
     fn a_wildcard_stands_for_one_whole_label() {
