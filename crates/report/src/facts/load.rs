@@ -311,7 +311,7 @@ impl<'run> Facts<'run> {
             keys_per_second: load.keys_per_second,
             grants_per_second: grants_per_second(&result.latency, &Period::Steady),
             attempts: load.attempts.filter(|attempts| attempts.failed_compares > 0),
-            deletions: load.missed_deletions(),
+            deletions: load.missed_deletions().filter(|_| !self.is_sale()),
             background: load.background,
             pinning: load.members,
             connections: load.connections,

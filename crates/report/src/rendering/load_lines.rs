@@ -144,7 +144,7 @@ fn add_speed(lines: &mut Lines, facts: Facts<'_>, choice: Choice) {
     if let Some(line) = facts.main_latency().filter(|_| facts.has_main_operation()) {
         lines.add("Latency", latency(line));
     }
-    lines.add("Deletions", details.deletions.filter(|_| facts.has_main_operation()).map(missed_deletions));
+    lines.add("Deletions", details.deletions.map(missed_deletions));
     lines.add("Staged", facts.is_staged().then(|| STAGED.to_owned()));
     lines.add("Afterwards", facts.afterwards().filter(is_news).as_ref().map(afterwards));
     lines.add("Background", details.background.map(|background| background.sentence()));
