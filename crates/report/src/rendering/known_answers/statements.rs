@@ -175,7 +175,11 @@ fn assert_statements_agree(run: &Run, mix: &[Purpose]) {
     assert_eq!((sold + gave_up + failed, sold > 0), (load.orders(), mix.contains(&Purpose::Purchase)), "{text}");
     let row = MatrixRow::new(result, String::new());
     assert_eq!((row.sold, row.conflict, row.failed), (sold, gave_up, Some(failed)));
-    assert!(failed == 0 || text.contains(&format!("{gave_up} gave up + {failed} failed")), "{text}");
+    let has_row = |name: &str, count: u64| {
+        text.lines()
+            .any(|line| line.trim().strip_prefix(name).and_then(|cells| cells.split_whitespace().next()) == Some(&count.to_string()))
+    };
+    assert!([("gave up", gave_up), ("failed", failed)].iter().all(|(name, count)| *count == 0 || has_row(name, *count)), "{text}");
     assert!(load.operations_per_second <= load.offered as f64 / load.seconds, "{text}");
     assert!(result.limited_by.by != LimitKind::Nothing || load.succeeded_in_time() * 10 >= load.offered * 9, "{text}");
 }
