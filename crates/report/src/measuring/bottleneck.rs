@@ -245,6 +245,15 @@ impl Demand {
             Some((offered, shed)) => Self::KeptUp { offered, shed, excludes_faults: true },
         }
     }
+
+    /// No fan is ever shed, so only the waits show whether the cluster kept up with a crowd. `slow_share` waited longer than the bound.
+    pub(crate) fn for_crowd(self, slow_share: f64, has_faults: bool) -> Self {
+        match self {
+            Self::KeptUp { .. } if slow_share > OVERDUE_SHARE && has_faults => Self::NotKnown,
+            Self::KeptUp { .. } if slow_share > OVERDUE_SHARE => Self::Exceeded,
+            _ => self,
+        }
+    }
 }
 
 /// How loaded the cluster was, in addition to the resource samples.
@@ -524,6 +533,13 @@ mod tests {
         assert_limit(&calm(), &open(57, 0, Some((600, 30))), LimitKind::ResponseTime, &[]);
         let refused = OutcomeCounts { succeeded: 600, errors: 400, ..OutcomeCounts::default() };
         assert_eq!(Demand::of_open_loop(refused, 0, Some((120, 0))), Demand::NotKnown);
+    }
+
+    #[test]
+    fn a_crowd_that_waited_was_not_kept_up_with() {
+        let none_shed = open(0, 0, None).demand;
+        let demands = [(0.05, true), (0.8, true), (0.8, false)].map(|(slow_share, has_faults)| none_shed.for_crowd(slow_share, has_faults));
+        assert_eq!(demands, [none_shed, Demand::NotKnown, Demand::Exceeded]);
     }
 
     #[test]

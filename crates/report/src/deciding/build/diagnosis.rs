@@ -119,7 +119,9 @@ impl Symptoms<'_> {
         let window = self.statistics.timeline.load().unwrap_or_default();
         let has_faults = self.statistics.timeline.disturbed(window.from, window.until, 0);
         let undisturbed_offer = has_faults.then(|| self.statistics.undisturbed_offer()).map(|offer| (offer.offered, offer.shed));
-        Some(Demand::of_open_loop(outcomes, self.load.succeeded_late, undisturbed_offer))
+        let demand = Demand::of_open_loop(outcomes, self.load.succeeded_late, undisturbed_offer);
+        let fans = self.statistics.fates.as_ref().filter(|_| self.run.info.crowd.is_some());
+        Some(fans.map_or(demand, |fans| demand.for_crowd(fans.over_bound().range()[1] / fans.total().max(1) as f64, has_faults)))
     }
 
     /// Clients that spent most of the load waiting for an outage to end say nothing about the cluster's bottleneck.
