@@ -186,7 +186,7 @@ mod alone {
     fn the_first_sale_of_the_readme_has_thousands_of_transactions_in_flight_without_staging() {
         let out = tempfile::tempdir().unwrap();
         let output = first_sale_of_the_readme().arg("--out").arg(out.path()).run();
-        output.expect_code(0).expect_unwrapped("10,000 of 10,000 sold");
+        output.expect_code(0).expect_unwrapped("5,000 of 5,000 sold");
         let mut in_flight = BTreeSet::new();
         let mut is_fault_active = false;
         let mut peak = 0;

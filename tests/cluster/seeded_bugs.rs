@@ -152,7 +152,7 @@ fn an_etcd_whose_compares_are_not_atomic_oversells_the_first_sale_of_the_readme(
     let directory = tempfile::tempdir().unwrap();
     let run = first_sale_of_the_readme().arg("--etcd").arg(seeded_etcd()).env("SEEDED_BUG", "txn-compare-not-atomic");
     let output = run.current_dir(&directory).run();
-    output.expect_code(1).expect_unwrapped("tickets were sold, but only 10,000 exist.");
+    output.expect_code(1).expect_unwrapped("tickets were sold, but only 5,000 exist.");
     output.expect_unwrapped("etcd is at fault: it applied transactions whose compare was false.");
 }
 
