@@ -14,11 +14,13 @@
 
 mod omitted_leases;
 mod response;
+mod right_counts;
 #[cfg(test)]
 mod tests;
 
 use omitted_leases::OmittedLeases;
 use response::{Mismatch, View, is_unpinned_stream, miscounted, mismatch, omitted_lease, previous_mismatch};
+use right_counts::RightCounts;
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -84,6 +86,7 @@ pub struct Reads {
     serializable: u64,
     too_old: u64,
     omitted_leases: OmittedLeases,
+    right_counts: RightCounts,
     anomalies: Anomalies,
 }
 
@@ -212,7 +215,11 @@ impl Reads {
         self.ranges += 1;
         self.keys += found.kvs.len() as u64;
         self.serializable += u64::from(range.serializable);
+        if self.right_counts.contains(range, found, view) {
+            return None;
+        }
         let Some(mismatch) = mismatch(range, found, view, call.versions) else {
+            self.right_counts.add(range, found, view);
             let omitted = omitted_lease(range, found, view, call.versions)?;
             if range.sort.target == SortTarget::Value {
                 return Some(omitted);
