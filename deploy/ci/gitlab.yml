@@ -8,6 +8,8 @@
 #     variables:
 #       TICKETCD_REPOSITORY: https://gitlab-ci-token:$CI_JOB_TOKEN@gitlab.example.com/GROUP/ticketcd.git
 #       TICKETCD_ETCD: bin/etcd
+#
+# To fail if a build is slower than another, also set TICKETCD_BASELINE to the other build, and SCENARIO to a copy of docs/examples/gate.toml.
 .ticketcd:
   image: rust:1.100
   variables:
@@ -19,9 +21,13 @@
     # `verify` for the whole suite, or the name or path of one scenario.
     SCENARIO: verify
     FLAGS: ""
-    TICKETCD_OUT: ticketcd-report
+    # A job receives the artifacts of earlier stages, so each job needs a directory of its own.
+    TICKETCD_OUT: ticketcd-report-$CI_JOB_NAME_SLUG
     # A version, `latest`, or the path of a binary that the job or one before it has built.
     TICKETCD_ETCD: latest
+    # The same for a build that TICKETCD_ETCD is compared with, and by how much it may be slower.
+    TICKETCD_BASELINE: ""
+    TICKETCD_GATE: 15%
     # GitLab caches only what is inside the project.
     TICKETCD_CACHE: $CI_PROJECT_DIR/.ticketcd-cache
   cache:

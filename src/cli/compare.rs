@@ -1,7 +1,7 @@
 //! `ticketcd compare`: what changed from one set of runs to another, and how sure that is.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 
@@ -63,7 +63,7 @@ pub(super) struct Args {
 }
 
 /// A share, given in percent.
-fn percentage(text: &str) -> Result<f64, &'static str> {
+pub(super) fn percentage(text: &str) -> Result<f64, &'static str> {
     let percent = text.strip_suffix('%').unwrap_or(text).parse().ok().filter(|percent: &f64| percent.is_finite() && *percent >= 0.0);
     percent.map(|percent| percent / 100.0).ok_or("expected a percentage that is not negative, such as 5%")
 }
@@ -97,7 +97,8 @@ fn compare(args: &Args) -> Result<Exit, Failure> {
     // What others wrote into the runs is made safe to print; JSON stays exact.
     let shown = shown(&comparison)?;
     if let Some(path) = &args.html {
-        let page = comparison::page(&shown, &baseline, &candidate).map_err(|error| Failure::Internal(error.to_string()))?;
+        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let page = comparison::page(&shown, &baseline, &candidate, directory).map_err(|error| Failure::Internal(error.to_string()))?;
         fs::write(path, page).map_err(cannot_write(path))?;
     }
     if let Some((path, junit)) = args.junit.as_ref().zip(comparison::junit(&shown)) {

@@ -1,20 +1,34 @@
 //! `--dry-run`: validate a scenario and print its plan.
 
 use itertools::Itertools;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, Table, note};
+use ticketcd_report::comparison::gate_pairs_min;
 use ticketcd_report::matrix::VariantResult;
 
 use super::{Exit, Failure, note_wrapped, print, print_json};
 use crate::run::{self, DryRun, DryRunDetails, Estimate, RunOptions};
 use crate::scenario::{RunKind, RunTime};
 
+/// How often each variant runs.
+#[derive(Clone, Copy)]
+pub(super) enum Repeated {
+    Times(u32),
+    /// Until a gate can decide, within this budget.
+    InPairs(Span),
+}
+
 /// Validates every variant of a run, prints the plan of the first one, and lists the `described` variants.
 pub(super) async fn execute(
     variants: Vec<RunOptions>,
     described: &[VariantResult],
-    repetitions: u32,
+    repeated: Repeated,
     is_json: bool,
 ) -> Result<Exit, Failure> {
+    let repetitions = match repeated {
+        Repeated::Times(times) => times,
+        Repeated::InPairs(_) => gate_pairs_min() as u32,
+    };
     let runs = variants.len() * repetitions as usize;
     let directory = variants.first().and_then(|options| options.directory.clone());
     let mut first = None;
@@ -40,7 +54,11 @@ pub(super) async fn execute(
     if kind == RunKind::Workload {
         text.push_str(&Estimate::of(&scenario).render(directory.as_deref(), screen));
     }
-    if runs > 1 {
+    if let Repeated::InPairs(budget) = repeated {
+        text.push_str(&screen.wrapped("Runs        ", &format!("{repetitions} pairs or more; this is the plan of the baseline")));
+        text.push_str(&screen.wrapped("Total time  ", &format!("{total} for {repetitions} pairs; further pairs must fit into {budget}")));
+        text.push_str(&list(described, screen));
+    } else if runs > 1 {
         text.push_str(&screen.wrapped("Runs        ", &format!("{runs}; this is the plan of the first one")));
         text.push_str(&screen.wrapped("Total time  ", &total.to_string()));
         if scenario.may_await_steady_state() {

@@ -107,7 +107,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let SkipFlag { skip_unavailable_faults } = args.skip;
     let options = RunOptions { kind, skip_unavailable_faults, fail_fast: args.fail_fast, checks_thoroughly: args.fail_fast, ..options };
     if args.dry_run {
-        return dry_run::execute(vec![options], &[], 1, args.judged.json).await;
+        return dry_run::execute(vec![options], &[], dry_run::Repeated::Times(1), args.judged.json).await;
     }
     run_once(options, args.live, &args.judged).await
 }

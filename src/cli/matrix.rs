@@ -55,14 +55,7 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
     if judged.expect.is_some() && variants.len() > 1 {
         return Err(Failure::usage("--expect applies to one plan; remove --vary, and pass one strategy and one etcd version"));
     }
-    for sentence in variants.iter().flat_map(|variant| variant.scenario.advice()).unique() {
-        note_wrapped(&format!("note: {sentence}"));
-    }
-    super::run::warn_of(variants.iter().flat_map(|variant| variant.scenario.warnings(&crate::scenario::RunKind::Workload)));
-    // A varied fault may be one that the cluster does not allow, which must not come to light only when it is that variant's turn.
-    for variant in variants.iter().filter(|_| !flags.vary.is_empty()) {
-        crate::run::dry_run(flags.options(variant.scenario.clone(), seed)).await?;
-    }
+    check_variants(&variants, flags, seed).await?;
     let repetitions = flags.runs.unwrap_or(1);
     // One repetition after the other: what changes on the machine meanwhile affects all variants alike.
     let runs = seeds(seed, repetitions).into_iter().zip(1..).flat_map(|(seed, number)| {
@@ -74,6 +67,19 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
         })
     });
     run_matrix(runs.collect(), variants.iter().map(Variant::described).collect(), repetitions, flags, judged).await
+}
+
+/// Prints the advice and the warnings about the variants, and finds out whether the cluster allows each of them.
+pub(super) async fn check_variants(variants: &[Variant], flags: &RunFlags, seed: u64) -> Result<(), Failure> {
+    for sentence in variants.iter().flat_map(|variant| variant.scenario.advice()).unique() {
+        note_wrapped(&format!("note: {sentence}"));
+    }
+    super::run::warn_of(variants.iter().flat_map(|variant| variant.scenario.warnings(&crate::scenario::RunKind::Workload)));
+    // A varied fault may be one that the cluster does not allow, which must not come to light only when it is that variant's turn.
+    for variant in variants.iter().filter(|_| !flags.vary.is_empty()) {
+        crate::run::dry_run(flags.options(variant.scenario.clone(), seed)).await?;
+    }
+    Ok(())
 }
 
 /// Reads a recorded matrix, and plans its runs again: the same scenarios with the same seeds, on the same builds of etcd unless
@@ -133,7 +139,7 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
             check_same_faults(first.get_or_insert_with(|| scenario.clone()), &scenario)?;
         }
         let lines = flags.fit(&mut scenario)?;
-        if let Some(Err(problem)) = flags.ranked_by.map(|metric| scenario.measures(metric)) {
+        if let Some(Err(problem)) = flags.metrics.iter().map(|metric| scenario.measures(*metric)).find(Result::is_err) {
             return Err(Failure::Usage(format!("--metric: {}", [problem.message].into_iter().chain(problem.help).join("; "))));
         }
         // Nearly always every run gets the same: that is noted once.
@@ -223,7 +229,7 @@ pub(super) async fn run_matrix(
     let labels = runs.iter().map(|run| label(run, &variants, repetitions)).collect();
     let matrix = MatrixResult {
         variants,
-        metric: flags.ranked_by.map(|metric| metric.to_string()),
+        metric: flags.metrics.first().map(ToString::to_string),
         ..MatrixResult::new(name, seed, repetitions, labels)
     };
     let policy = Policy { name: "matrix", jobs: 1, stops_after: |_| false, is_quiet: false, repeats: false, compares: true, budget: None };

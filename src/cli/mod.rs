@@ -16,6 +16,7 @@ mod etcd_config;
 mod exec;
 mod exit;
 mod failure;
+mod gate;
 mod grade;
 mod heal;
 mod help;

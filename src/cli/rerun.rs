@@ -10,12 +10,13 @@ use ticketcd_report::matrix::MATRIX;
 use ticketcd_report::synthetic;
 use ticketcd_testbed::release::Version;
 
+use super::gate::PairedPlan;
 use super::output::Judged;
 use super::recorded::{self, Consent};
 use super::run::run_once;
 use super::run_flags::{LiveFlags, RunFlags};
 use super::skip_flag::SkipFlag;
-use super::{Exit, Failure, matrix, note_wrapped, verify};
+use super::{Exit, Failure, gate, matrix, note_wrapped, verify};
 use crate::scenario::Scenario;
 use crate::scenario::types::TimeScale;
 
@@ -67,7 +68,10 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
             }
             rescale(&mut run.scenario)?;
         }
-        let ranked_by = recorded.named_metric();
+        let metrics = Vec::from_iter(recorded.named_metric());
+        if let Some(plan) = recorded.gate.filter(|_| variant.is_none()) {
+            return gate::run_pairs(PairedPlan::again(&runs, recorded.variants, plan, &args.judged)?, &flags, &args.judged).await;
+        }
         // The runs of one variant are not the whole suite, so they cannot verify a build.
         return match recorded.verification.filter(|_| variant.is_none()) {
             Some(verification) => {
@@ -75,7 +79,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
                     .await
             }
             None => {
-                let flags = RunFlags { ranked_by, ..flags };
+                let flags = RunFlags { metrics, ..flags };
                 matrix::run_matrix(runs, recorded.variants, recorded.repetitions, &flags, &args.judged).await
             }
         };

@@ -6,11 +6,16 @@ use clap::ValueHint;
 use clap::builder::{Resettable, Str};
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
+use ticketcd_report::comparison::GateRule;
 
 use crate::run::{self, RunOptions};
 use crate::scenario::RunKind;
 
+use super::compare::percentage;
+use super::dry_run::Repeated;
+use super::gate::{self, PairedPlan};
 use super::matrix;
 use super::output::{Judged, conclude_own};
 use super::report::refresh_index;
@@ -34,20 +39,53 @@ pub(super) struct Args {
     /// downloaded. With --endpoints, it also shows the members and what the run would write. On Kubernetes, it prints the manifests
     #[arg(long)]
     dry_run: bool,
-    /// Rank the variants of a matrix by this metric, such as fans.overtaken. `ticketcd scenario metrics` lists all metrics
-    #[arg(long)]
-    metric: Option<Metric>,
+    /// Fail if the second of two variants is slower than the first by more than this, as in --etcd ./old,./new --gate 15%. The two run in
+    /// pairs until the gate can decide, or until --budget (by default 10m) is used up. It exits with 3 if it fails, and 2 if it cannot decide
+    #[arg(long, value_name = "PERCENT", value_parser = threshold, conflicts_with_all = ["runs", "expect", "live"])]
+    gate: Option<f64>,
+    /// Rank the variants of a matrix by this metric, such as fans.overtaken. With --gate, judge only these metrics, separated by commas.
+    /// `ticketcd scenario metrics` lists all metrics
+    #[arg(long, value_delimiter = ',')]
+    metric: Vec<Metric>,
+}
+
+fn threshold(text: &str) -> Result<f64, &'static str> {
+    // No number of pairs can show that two sides are exactly as fast.
+    percentage(text).ok().filter(|share| *share > 0.0).ok_or("expected a percentage above zero, such as 15%")
 }
 
 pub(super) async fn execute(mut args: Args) -> Result<Exit, Failure> {
-    if args.metric.is_some() && args.flags.run_count() == 1 {
+    args.flags.metrics = std::mem::take(&mut args.metric);
+    if let Some(threshold) = args.gate {
+        return run_gate(args, threshold).await;
+    }
+    if !args.flags.metrics.is_empty() && args.flags.run_count() == 1 {
         return Err(Failure::usage("--metric ranks several runs; add --vary or --runs, or use --objective to judge a single run"));
     }
-    args.flags.ranked_by = args.metric;
+    if args.flags.metrics.len() > 1 {
+        return Err(Failure::usage("a matrix is ranked by one metric; pass only one to --metric, or add --gate"));
+    }
     if args.dry_run {
         return dry_run(&args.scenario, &args.flags, &args.judged).await;
     }
     run_and_conclude(&args.scenario, &args.flags, args.live, &args.judged).await
+}
+
+async fn run_gate(mut args: Args, threshold: f64) -> Result<Exit, Failure> {
+    // The budget limits the number of pairs, and not the length of a run.
+    let budget = args.flags.budget.take();
+    let Args { scenario, flags, judged, .. } = &args;
+    let seed = flags.first_seed();
+    let variants = matrix::variants(scenario, flags)?;
+    let rule = GateRule { threshold, metrics: flags.metrics.iter().map(ToString::to_string).collect() };
+    let plan = PairedPlan::new(&variants, rule, budget, seed)?;
+    if args.dry_run {
+        let runs = plan.runs.into_iter().map(|run| flags.options(run.scenario, seed)).collect();
+        return super::dry_run::execute(runs, &plan.variants, Repeated::InPairs(Span::seconds(plan.gate.budget_seconds)), judged.json)
+            .await;
+    }
+    matrix::check_variants(&variants, flags, seed).await?;
+    gate::run_pairs(plan, flags, judged).await
 }
 
 /// Validates the scenario in every variant that the flags ask for, and prints its plan.
@@ -56,7 +94,7 @@ pub(super) async fn dry_run(name: &str, flags: &RunFlags, judged: &Judged) -> Re
     let variants = matrix::variants(name, flags)?;
     let described: Vec<_> = variants.iter().map(matrix::Variant::described).collect();
     let variants = variants.into_iter().map(|variant| flags.options(variant.scenario, seed)).collect();
-    super::dry_run::execute(variants, &described, flags.runs.unwrap_or(1), judged.json).await
+    super::dry_run::execute(variants, &described, Repeated::Times(flags.runs.unwrap_or(1)), judged.json).await
 }
 
 /// Runs a scenario once, or as a matrix if the flags ask for several runs, and prints the result.

@@ -219,7 +219,7 @@ pub(super) struct RunFlags {
     pub vary: VaryFlags,
     // Only `run` has the flag `--metric`.
     #[arg(skip)]
-    pub ranked_by: Option<Metric>,
+    pub metrics: Vec<Metric>,
     // What the command itself changes in the scenario. `--set` comes after it.
     #[arg(skip)]
     pub presets: Vec<Override>,

@@ -105,20 +105,11 @@ pub(super) async fn run_series(
     flags: &RunFlags,
     expected: Option<&Expectation>,
 ) -> Result<Completed, Failure> {
-    // Once for all runs: they would disturb each other's measurements. Only runs with the same factor can be compared, so if one variant
-    // keeps its times, all do. The runs of a suite are not compared.
-    if matrix.verification.is_some() || runs.iter().all(|run| run.scenario.adapts_to_machine()) {
-        run::adapt_to_machine(runs.iter_mut().map(|run| &mut run.scenario).collect()).await?;
-    } else {
-        for run in &mut runs {
-            run.scenario.time_scale.take_if(|scale| *scale == TimeScale::Auto);
-        }
-    }
+    prepare(&mut runs, matrix.verification.is_none(), flags).await?;
     if let Some(verification) = &mut matrix.verification {
         let remark = runs.iter().find_map(|run| run.scenario.time_scale_note());
         verification.notes.extend(remark.filter(|remark| !verification.notes.contains(remark)));
     }
-    check_releases(&runs, flags).await?;
     let directory = create_directory(flags.out.as_deref(), policy.name)?;
     if matrix.repetitions > 1 {
         note_wrapped(&format!("seeds: {}", runs.iter().map(|run| run.seed).dedup().join(", ")));
@@ -156,6 +147,20 @@ pub(super) async fn run_series(
     }
     keep_violation(Exit(completed.matrix.exit_code()), ended).inspect_err(ending::record_failure(&completed.directory))?;
     Ok(completed)
+}
+
+/// Adapts the runs to the machine, and checks their builds of etcd.
+pub(super) async fn prepare(runs: &mut [SeriesEntry], are_compared: bool, flags: &RunFlags) -> Result<(), Failure> {
+    // Once for all runs: they would disturb each other's measurements. Only runs with the same factor can be compared, so if one variant
+    // keeps its times, all do.
+    if !are_compared || runs.iter().all(|run| run.scenario.adapts_to_machine()) {
+        run::adapt_to_machine(runs.iter_mut().map(|run| &mut run.scenario).collect()).await?;
+    } else {
+        for run in &mut *runs {
+            run.scenario.time_scale.take_if(|scale| *scale == TimeScale::Auto);
+        }
+    }
+    check_releases(runs, flags).await
 }
 
 /// Passes on the error that ended a suite, unless the suite has found a violation. Then the error is only printed, because the caller

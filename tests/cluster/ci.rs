@@ -268,6 +268,28 @@ fn a_step_that_cannot_run_says_why() {
 }
 
 #[test]
+fn a_step_with_a_baseline_is_a_gate() {
+    let job = Job::new();
+    fs::copy(root().join("docs/examples/gate.toml"), job.at("gate.toml")).unwrap();
+    fs::hard_link(job.at("bin/etcd"), job.at("bin/old")).unwrap();
+    std::os::unix::fs::symlink(ticketcd_binary(), job.at("tools/ticketcd")).unwrap();
+    let step = |arguments: &str, baseline: &str| {
+        let command = format!("'{}' {arguments}", root().join("deploy/ci/run.sh").display());
+        job.shell(&command, &[("TICKETCD_ETCD", "bin/etcd"), ("TICKETCD_BASELINE", baseline)])
+    };
+    let planned = String::from_utf8(step("gate.toml --dry-run", "bin/old").stdout).unwrap();
+    let side = |name: &str| planned.lines().find(|line| line.ends_with(name)).unwrap_or_else(|| panic!("{planned}"));
+    assert!(side("  baseline").contains("/bin/old") && side("  candidate").contains("/bin/etcd"), "{planned}");
+    assert_eq!([step("gate.toml", "bin/missing"), step("verify", "bin/old")].map(|output| output.status.code()), [Some(6), Some(64)]);
+}
+
+#[test]
+fn each_gitlab_job_has_a_directory_of_its_own() {
+    let template = template("deploy/ci/gitlab.yml");
+    assert!(template.lines().any(|line| line.trim().starts_with("TICKETCD_OUT:") && line.contains("$CI_JOB_NAME_SLUG")), "{template}");
+}
+
+#[test]
 #[ignore = "extended"]
 fn the_gitlab_job_runs_in_another_project() {
     let job = Job::new();

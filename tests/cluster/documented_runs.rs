@@ -333,6 +333,7 @@ fn every_documented_command_works() {
     // The build of etcd that a reader has.
     fs::create_dir(at.join("bin")).unwrap();
     std::os::unix::fs::symlink(etcd_binary(), at.join("bin/etcd")).unwrap();
+    std::os::unix::fs::symlink(etcd_binary(), at.join("bin/old-etcd")).unwrap();
     let all = documented();
     for (command, reason) in NOT_RUN {
         assert!(all.iter().any(|line| line == *command), "`{command}` is not in the documentation any more: {reason}");

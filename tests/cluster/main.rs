@@ -37,6 +37,7 @@ mod fault_disks;
 mod fault_members;
 mod fixtures;
 mod foreign_keys;
+mod gate;
 mod generated_requests;
 mod generated_sales;
 mod grade;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::test_runner::{Config, RngSeed};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
-use ticketcd_base::settings::metric::{Access, Metric, Resource, Statistic};
+use ticketcd_base::settings::metric::{Access, DiskWrite, Metric, Resource, Statistic};
 use ticketcd_base::settings::period::{Period, When};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, ProcessAction, ProcessOperation};
@@ -38,8 +38,13 @@ pub(super) fn with_figures(result: RunResult) -> RunResult {
         (Metric::FailedShare, load.failed_share),
     ];
     let values = values.into_iter().chain(Resource::ALL.map(|resource| (Metric::Members(resource), result.resources.most(resource))));
-    let mut figures: Vec<_> =
-        values.filter_map(|(metric, value)| Some((metric, Period::Steady, Figure::exact(value?, metric.unit())))).collect();
+    let fsync = Resource::Disk(DiskWrite::Fsync, Statistic::Mean);
+    let figure = |metric: Metric, value: f64| Figure {
+        samples: (metric == Metric::PurchasesPerSecond).then_some(load.sold),
+        ..Figure::exact(value, metric.unit())
+    };
+    let values = values.chain([(Metric::Members(fsync), result.resources.most(fsync))]);
+    let mut figures: Vec<_> = values.filter_map(|(metric, value)| Some((metric, Period::Steady, figure(metric, value?)))).collect();
     figures.extend(result.capacity.iter().map(|capacity| (Metric::Capacity, Period::Steady, capacity.figure())));
     figures.extend(result.latency.iter().flat_map(figures_of_line));
     figures.extend(result.availability.iter().flat_map(|availability| costs(&availability.whole, Period::Steady)));

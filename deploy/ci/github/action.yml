@@ -10,6 +10,12 @@ inputs:
   etcd:
     description: Version of etcd, `latest` for the newest known-good one, or the path of a binary that the job has built.
     default: latest
+  baseline:
+    description: An older build to compare etcd with, given in the same way. Both then run the scenario in pairs, as a regression gate.
+    default: ""
+  gate:
+    description: By how much etcd may be slower than the baseline.
+    default: 15%
   out:
     description: Run directory.
     default: ticketcd-report
@@ -77,16 +83,18 @@ runs:
         path: ~/.ticketcd
         key: ${{ steps.restore.outputs.cache-primary-key }}
     - name: Cache etcd
-      if: ${{ !contains(inputs.etcd, '/') }}
+      if: ${{ !contains(inputs.etcd, '/') || (inputs.baseline != '' && !contains(inputs.baseline, '/')) }}
       uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: ${{ env.TICKETCD_CACHE || '~/.cache/ticketcd' }}/etcd
         # GitHub never updates a cache, and what `latest` means changes with ticketcd.
-        key: ticketcd-etcd-${{ runner.os }}-${{ runner.arch }}-${{ inputs.etcd }}-${{ steps.names.outputs.fingerprint }}
+        key: ticketcd-etcd-${{ runner.os }}-${{ runner.arch }}-${{ inputs.etcd }}-${{ inputs.baseline }}-${{ steps.names.outputs.fingerprint }}
     - name: Run the scenario
       shell: bash
       env:
         TICKETCD_OUT: ${{ inputs.out }}
+        TICKETCD_BASELINE: ${{ inputs.baseline }}
+        TICKETCD_GATE: ${{ inputs.gate }}
         TICKETCD_ETCD: ${{ inputs.etcd }}
         SCENARIO: ${{ inputs.scenario }}
         FLAGS: ${{ inputs.flags }}

@@ -33,7 +33,7 @@ pub(super) const FLAG_GROUPS: &[(&str, &[&str])] = &[
     ("Faults", &["fault", "faults", "no-faults", "skip-unavailable-faults"]),
     ("Verdict", &["objective", "waive", "fail-on-warnings", "expect"]),
     ("Stopping early", &["budget", "abort-if", "fail-fast"]),
-    ("Several runs", &["runs", "vary", "with", "metric"]),
+    ("Several runs", &["runs", "vary", "with", "gate", "metric"]),
     ("Output", &["out", "live", "json", "verbose"]),
     ("Cluster", &["etcd", "members", "peer-round-trip", "backend", "image", "etcd-flag", "etcd-config"]),
 ];
@@ -80,6 +80,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
                 "Send 500 puts and reads per second, and fail if puts are too slow",
                 "ticketcd run kv --rate 500 --objective 'put.response.p99 below 50ms'",
             ),
+            ("Fail if a new build is more than 15% slower than the old one", "ticketcd run kv --duration 2s --etcd ./old,./new --gate 15%"),
         ],
     ),
     (

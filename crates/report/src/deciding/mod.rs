@@ -7,6 +7,7 @@ pub(crate) mod canary;
 pub mod capacity;
 pub(crate) mod comparison;
 pub mod decide;
+pub(crate) mod estimate;
 pub mod expectation;
 pub mod flaws;
 pub(crate) mod long_run;

@@ -44,6 +44,13 @@ pub struct ObjectiveResult {
 }
 
 impl ObjectiveResult {
+    /// The metric with its bounds: `outage.write.max below 5s`.
+    pub(crate) fn demand(&self) -> String {
+        let bounds = [("below", &self.below), ("above", &self.above)];
+        let bounds = bounds.into_iter().filter_map(|(side, bound)| Some(format!(" {side} {}", bound.as_ref()?)));
+        std::iter::once(self.metric.clone()).chain(bounds).collect()
+    }
+
     /// The measured value with its unit, or its bucket.
     pub(crate) fn value(&self) -> Option<String> {
         let in_cell = |value| Figure::exact(value, self.unit).at_least_if(self.is_lower_bound).in_cell();

@@ -140,7 +140,7 @@ pub(crate) fn read_matrix_and_runs(directory: &Path, rebuild: Rebuild<'_>) -> Re
                 .push(VariantResult { is_unsafe: row.is_unsafe, ..VariantResult::planned(row.variant.clone(), row.settings.clone()) });
         }
         matrix.add(match &result {
-            Some(result) => MatrixRow { variant: row.variant, ..MatrixRow::new(result, row.directory) },
+            Some(result) => MatrixRow { variant: row.variant, pair: row.pair, ..MatrixRow::new(result, row.directory) },
             None => row,
         });
         results.push(result);

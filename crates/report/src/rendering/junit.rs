@@ -77,7 +77,16 @@ pub(super) fn excused(suite: TestSuite, why: &str) -> TestSuite {
 
 /// A run without a result is an error, because a series that ended early must not look like a pass.
 pub(super) fn suite_of_missing_run(name: &str) -> TestSuite {
-    suite(name, [case("run", name, error("not_run", "the suite ended before this run"))])
+    of_run(suite(name, [case("run", name, error("not_run", "the suite ended before this run"))]))
+}
+
+/// Puts the name of the suite, which is that of its run, before the class of each case. GitLab and Jenkins identify a test by its class
+/// and its name, and don't show its suite.
+fn of_run(mut suite: TestSuite) -> TestSuite {
+    for case in &mut suite.test_cases {
+        case.set_classname(format!("{}.{}", suite.name.as_str(), case.classname.as_deref().unwrap_or_default()));
+    }
+    suite
 }
 
 pub(crate) fn suite_of_run(name: &str, facts: Facts<'_>) -> TestSuite {
@@ -97,6 +106,7 @@ pub(crate) fn suite_of_run(name: &str, facts: Facts<'_>) -> TestSuite {
         ("ticketcd", setup.tool_version),
         ("scenario_sha256", setup.scenario_sha256),
     ]);
+    let suite = of_run(suite);
     let judgement = facts.judgement();
     // A waived bug, for example, can leave checks without evidence in a run that passes.
     if judgement.verdict == RunVerdict::Pass && !judgement.is_interrupted() { excused(suite, "does not affect the verdict") } else { suite }
@@ -148,7 +158,7 @@ fn objective(objective: &ObjectiveResult) -> TestCase {
         ObjectiveOutcome::Missed => failure("objective_missed", &objective.sentence),
         ObjectiveOutcome::Unknown => error("unknown", &objective.sentence),
     };
-    case("objective", &format!("{} ({})", objective.metric, objective.phase), status)
+    case("objective", &format!("{} ({})", objective.demand(), objective.phase), status)
 }
 
 fn run(facts: Facts<'_>) -> TestCase {
@@ -208,6 +218,25 @@ mod tests {
         assert!(text.contains("not one operation was made &lt;&amp;&gt;&quot;\\u{ffff}"), "{text}");
         let (names, _, failures, errors, text) = shown(RunVerdict::Pass, &[("oversell", Verdict::Pass)]);
         assert_eq!((names.as_str(), failures, errors), ("flash-sale oversell", 0, 0), "{text}");
+    }
+
+    #[test]
+    fn no_two_cases_of_a_series_share_their_class_and_name() {
+        let objective = |below: &str| {
+            let stored = serde_json::json!({
+                "metric": "outage.write.max", "phase": "steady", "below": below, "unit": "milliseconds", "outcome": "met", "sentence": "",
+                "is_lower_bound": false,
+            });
+            serde_json::from_value(stored).unwrap()
+        };
+        let checks = vec![finding("oversell", Verdict::Pass)];
+        let result = RunResult { checks, objectives: ["2s", "5s"].map(objective).into(), ..describe(RunInfo::default()) };
+        let cases = ["seats", "naive-seats"].into_iter().flat_map(|run| suite_of_run(run, Facts::from(&result)).test_cases);
+        let names: Vec<String> = cases.map(|case| format!("{} {}", case.classname.as_deref().unwrap(), case.name.as_str())).collect();
+        assert!(
+            names.contains(&"naive-seats.check oversell".to_owned()) && itertools::Itertools::all_unique(&mut names.iter()),
+            "{names:?}"
+        );
     }
 
     fn red_cases(result: &RunResult) -> Vec<String> {

@@ -15,6 +15,7 @@ mod variant_tests;
 use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
 
+use self::answer::Lead;
 use self::choice::Choice;
 use crate::deciding::matrix::criteria::has_crowd;
 use crate::deciding::matrix::variants::variants;
@@ -28,6 +29,10 @@ pub(crate) fn link(row: &MatrixRow) -> String {
     if is_plain_name(&row.directory) { format!("{}/{PAGE}", escaped(&row.directory)) } else { String::new() }
 }
 
+fn lead(matrix: &MatrixResult) -> Lead {
+    matrix.named_metric().map_or(Lead::Usual, Lead::Named)
+}
+
 /// The answer, a row for each variant, and what is missing.
 pub fn render(matrix: &MatrixResult, screen: Screen) -> String {
     document::terminal(blocks(matrix, Format::Terminal, screen), screen, 0)
@@ -38,7 +43,7 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
     if let [only] = &mut variants[..] {
         only.id = &matrix.scenario;
     }
-    let mut choice = Choice::new(&variants, &[], matrix.named_metric());
+    let mut choice = Choice::new(&variants, lead(matrix));
     if matrix.interrupted || !matrix.not_run.is_empty() {
         choice.sentences.push("The matrix is incomplete, so this covers only the runs that have ended.".to_owned());
     }
@@ -65,7 +70,7 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
 /// The names of the two best variants, in the order of the matrix.
 pub fn best_two(matrix: &MatrixResult) -> Option<[&str; 2]> {
     let variants = variants(matrix);
-    let ranked = Choice::new(&variants, &[], matrix.named_metric()).ranked;
+    let ranked = Choice::new(&variants, lead(matrix)).ranked;
     let best = ranked.get(..2)?;
     variants.iter().map(|variant| variant.id).filter(|id| best.contains(id)).collect_array()
 }

@@ -16,15 +16,15 @@ use crate::deciding::stored::Rebuild;
 use crate::deciding::verification::Verification;
 use crate::facts::StoredRun;
 use crate::numbers::counted;
-use crate::rendering::comparison::{Page, charts, run_table};
+use crate::rendering::comparison::{ListedRun, Page, charts, run_table};
 use crate::rendering::document::{self, Format};
 use crate::rendering::ending::{CommandOutcome, Ending};
 use crate::rendering::files::{JUNIT, PAGE, SUMMARY, write_file, write_html};
 use crate::rendering::html::CLASSES;
-use crate::rendering::junit;
 use crate::rendering::matrix::curves::curves;
-use crate::rendering::matrix::{MatrixResult, MatrixRow, blocks};
+use crate::rendering::matrix::{MatrixResult, MatrixRow, blocks, link};
 use crate::rendering::verification_text::{full_report, markdown};
+use crate::rendering::{gate_page, junit};
 
 /// The runs of a variant that its line is the mean of. The page is written after every run, so it must not read ever more of them.
 const DRAWN_RUNS_MAX: usize = 5;
@@ -45,6 +45,9 @@ struct VerificationPage<'matrix> {
 pub fn write_page(directory: &Path, rebuild: Rebuild<'_>) -> Result<PathBuf, ReportError> {
     let unreadable = |error| ReportError::File { path: directory.to_owned(), error: std::io::Error::other(error) };
     let (matrix, runs) = StoredRun::of_matrix(directory, rebuild).map_err(unreadable)?;
+    if let Some(page) = gate_page::write(directory, &matrix, &runs, rebuild)? {
+        return Ok(page);
+    }
     write_junit(directory, &matrix, &runs)?;
     if let Some(verification) = &matrix.verification {
         return write_verification(directory, &matrix, verification);
@@ -71,7 +74,7 @@ fn page(directory: &Path, matrix: &MatrixResult, runs: &[Option<StoredRun>]) -> 
         curves: curves(matrix),
         drawn: mean.into_iter().chain(left_out).collect(),
         charts: charts(&lines),
-        runs: run_table(matrix.rows.iter().map(|row| (row.directory.as_str(), row))),
+        runs: run_table(&matrix.rows.iter().map(|row| ListedRun { name: &row.directory, link: link(row), row }).collect::<Vec<_>>()),
     }
 }
 
@@ -87,11 +90,15 @@ pub(crate) fn junit_suites(matrix: &MatrixResult, runs: &[Option<StoredRun>]) ->
 /// Why a matrix does not pass, if no single run may show that: Ctrl-C can come between two runs, and `verify` needs runs that are whole.
 fn ending(matrix: &MatrixResult) -> Option<Ending> {
     if matrix.exit_code() == INTERRUPTED {
-        let reason = format!("The command was interrupted after {}.", counted(matrix.rows.len() as u64, "run"));
-        return Some(Ending { outcome: CommandOutcome::Interrupted, reasons: vec![reason] });
+        return Some(interruption(matrix));
     }
     let verification = matrix.verification.as_ref().filter(|verification| verification.verdict == RunVerdict::Unknown)?;
     Some(Ending { outcome: CommandOutcome::Unknown, reasons: verification.sentences(matrix) })
+}
+
+pub(super) fn interruption(matrix: &MatrixResult) -> Ending {
+    let reason = format!("The command was interrupted after {}.", counted(matrix.rows.len() as u64, "run"));
+    Ending { outcome: CommandOutcome::Interrupted, reasons: vec![reason] }
 }
 
 fn write_junit(directory: &Path, matrix: &MatrixResult, runs: &[Option<StoredRun>]) -> Result<(), ReportError> {

@@ -12,6 +12,7 @@ mod fate_table;
 pub(crate) mod fault_table;
 pub(crate) mod files;
 pub(crate) mod findings;
+pub mod gate_page;
 pub(crate) mod html;
 mod impact;
 mod incidents;

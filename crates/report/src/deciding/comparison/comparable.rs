@@ -7,7 +7,7 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::side::{Run, Side};
+use super::side::{Run, Side, pairs};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::disturbance;
 use crate::numbers::percent;
@@ -194,14 +194,17 @@ pub(super) fn examine(baseline: &Side, candidate: &Side, is_intended: impl Fn(&D
     }
     mismatches.extend(unintended.into_iter().map(Mismatch::SidesDiffer));
     let runs = || baseline.iter().chain(candidate);
+    // In pairs, a busy machine hits both sides alike, and the intervals include what is left of it.
+    let is_noise_fair = pairs(baseline, candidate).is_some();
     for (place, run) in runs().enumerate() {
         let directory = || run.described.directory.clone();
-        let disturbed = disturbance(&run.result.resources, run.result.members.len());
+        let disturbed = disturbance(&run.result.resources, run.result.members.len()).filter(|_| !is_noise_fair);
+        let is_frozen = run.result.was_interrupted_by_driver() && !is_noise_fair;
         let is_repeated = runs().take(place).any(|other| other.identity() == run.identity());
         mismatches.extend((run.result.verdict == RunVerdict::Invalid).then(|| Mismatch::Invalid { directory: directory() }));
         mismatches.extend((run.result.interrupted || run.result.stopped_early).then(|| Mismatch::Interrupted { directory: directory() }));
         mismatches.extend(run.result.was_slowed().then(|| Mismatch::Slowed { directory: directory() }));
-        mismatches.extend(run.result.was_interrupted_by_driver().then(|| Mismatch::DriverInterrupted { directory: directory() }));
+        mismatches.extend(is_frozen.then(|| Mismatch::DriverInterrupted { directory: directory() }));
         mismatches.extend(disturbed.map(|share| Mismatch::Disturbed { directory: directory(), share }));
         mismatches.extend(is_repeated.then(|| Mismatch::Repeated { directory: directory() }));
     }

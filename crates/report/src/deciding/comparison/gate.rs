@@ -1,9 +1,10 @@
-//! The decision of `compare --gate`: whether a candidate passes, fails, or cannot be judged.
+//! The decision of `--gate`: whether a candidate passes, fails, or cannot be judged.
 //!
 //! Each run, each gated metric and the share of failed operations get a check. One failed check fails the gate. A pass needs
 //! at least one judged metric and no undecided check.
 //!
-//! An interval can only fail a metric. It plays no part in a pass, because a slow run widens it, and must not help the candidate by that.
+//! A slow run widens an interval, and must not help the candidate by that. So between stored runs, which are too few for narrow intervals,
+//! an interval can only fail a metric. `pairs.rs` judges the metrics of runs that came in pairs.
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
@@ -11,10 +12,11 @@ use serde::{Deserialize, Serialize};
 use statrs::statistics::Statistics as _;
 use ticketcd_base::settings::metric::Metric;
 
-use super::bootstrap::{Measure, measures};
-use super::runs::Worsening;
+use super::measures::{Measure, measures};
 use super::side::{Run, Side};
-use super::{Comparison, Difference, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject, metric_of};
+use super::worsening::Worsening;
+use super::{Comparison, Difference, MetricChange, Subject, metric_of, pairs};
+use crate::deciding::estimate::{REPETITIONS_MIN, SPREAD_OF_RUNS};
 use crate::deciding::matrix::{LEADER_SHARE_DIFFERENCE_MAX, leader_share, places_leader};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::{disturbance, is_disturbance_unknown};
@@ -29,7 +31,7 @@ const OPERATIONS_MIN: u64 = 10;
 const FAILED_SHARE_SLACK: f64 = 0.01;
 
 /// What a gate demands of a candidate.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateRule {
     /// The share by which a metric may become worse.
     pub threshold: f64,
@@ -123,11 +125,17 @@ pub enum GateReason {
     Within,
     /// The metric's whole interval is beyond the threshold.
     Regressed,
+    /// Over pairs: the change is below half the threshold, and the interval rules out twice the threshold.
+    LikelyWithin,
+    /// Over pairs: the change is beyond one and a half times the threshold, and the interval rules out no change.
+    LikelyRegressed,
+    /// Over pairs: the interval is too wide for a decision.
+    TooNoisy,
     /// The metric's change is beyond the threshold, but part of its interval is not.
     Unconfirmed,
     /// One side's clients talked to the leader far more than the other side's, which saves a round trip.
     OtherLeader,
-    /// The metric is within the threshold over all runs together, but beyond it if every run counts alike.
+    /// The metric is within the threshold by the geometric mean of the runs, but beyond it by their arithmetic mean.
     UnevenRuns,
     /// Each side needs this many runs before the metric can be judged.
     RunsNeeded(usize),
@@ -147,31 +155,36 @@ pub enum GateReason {
     NotCompared,
 }
 
+/// What a gate goes by, besides the comparison.
+#[derive(Clone, Copy)]
+pub(super) struct Evidence<'a> {
+    pub(super) baseline: &'a Side,
+    pub(super) candidate: &'a Side,
+    pub(super) measures: &'a [Measure],
+    /// The names of the metrics that say which side is faster.
+    pub(super) main: &'a [String],
+}
+
 /// Decides a gate, and leaves its `summary` empty. `is_forced` accepts disturbed and unsettled runs, but no run that did not pass or did not finish.
-pub(super) fn decide(
-    rule: &GateRule,
-    comparison: &Comparison,
-    measures: &[Measure],
-    baseline: &Side,
-    candidate: &Side,
-    is_forced: bool,
-) -> Gate {
-    let mut checks = candidate.iter().map(|run| check_run(run, GateSubject::Candidate, is_forced)).collect_vec();
+pub(super) fn decide(rule: &GateRule, comparison: &Comparison, evidence: &Evidence, is_forced: bool) -> Gate {
+    let Evidence { baseline, candidate, .. } = *evidence;
+    let check_run = |run, subject| check_run(run, subject, is_forced, comparison.pairs.is_some());
+    let mut checks = candidate.iter().map(|run| check_run(run, GateSubject::Candidate)).collect_vec();
     checks.extend(candidate.iter().filter_map(|run| run.incomplete_matrix.clone()).unique().map(|name| GateCheck {
         subject: GateSubject::Candidate,
         name,
         outcome: Some(GateOutcome::Undecided),
         reason: GateReason::RunsMissing,
     }));
-    checks.extend(baseline.iter().map(|run| check_run(run, GateSubject::Baseline, is_forced)));
+    checks.extend(baseline.iter().map(|run| check_run(run, GateSubject::Baseline)));
     // The figures of runs that are not comparable must not accuse the candidate either.
     if !is_forced && has_unequal_leaders(comparison, baseline, candidate) {
         let (subject, outcome) = (GateSubject::Candidate, Some(GateOutcome::Undecided));
         let undecided = |run: &Run| GateCheck { subject, name: run.described.directory.clone(), outcome, reason: GateReason::OtherLeader };
         checks.extend(candidate.first().map(undecided));
     } else if is_forced || comparison.mismatches.is_empty() {
-        checks.extend(check_metrics(rule, comparison, measures, baseline, candidate));
-        checks.extend(check_failures(rule, comparison, measures, baseline, candidate));
+        checks.extend(check_metrics(rule, comparison, evidence));
+        checks.extend(check_failures(rule, comparison, evidence));
     }
     let is_violation =
         |check: &GateCheck| check.subject == GateSubject::Candidate && check.reason == GateReason::Verdict(RunVerdict::Violation);
@@ -197,23 +210,25 @@ fn has_unequal_leaders(comparison: &Comparison, baseline: &Side, candidate: &Sid
     !comparison.differences.iter().any(is_intended) && (share(baseline) - share(candidate)).abs() > LEADER_SHARE_DIFFERENCE_MAX
 }
 
-fn check_run(run: &Run, subject: GateSubject, is_forced: bool) -> GateCheck {
+/// In a pair, noise is as likely to hit the other side, so it is no reason to distrust a run.
+fn check_run(run: &Run, subject: GateSubject, is_forced: bool, is_paired: bool) -> GateCheck {
     use RunVerdict::{Invalid, ObjectiveMissed, Pass, ProgramFailed, Unknown, Violation};
     let result = &run.result;
     let verdict = GateReason::Verdict(result.verdict);
+    let needs_quiet = !is_forced && !is_paired;
     let (outcome, reason) = match result.verdict {
         Violation | ObjectiveMissed | ProgramFailed if subject == GateSubject::Candidate => (GateOutcome::Failed, verdict),
         _ if result.interrupted || result.stopped_early => (GateOutcome::Undecided, GateReason::CutShort),
         _ if result.was_slowed() => (GateOutcome::Undecided, GateReason::Slowed),
-        _ if result.was_interrupted_by_driver() => (GateOutcome::Undecided, GateReason::DriverInterrupted),
+        _ if !is_paired && result.was_interrupted_by_driver() => (GateOutcome::Undecided, GateReason::DriverInterrupted),
         Unknown | Invalid | ProgramFailed => (GateOutcome::Undecided, verdict),
-        _ if !is_forced && disturbance(&result.resources, result.members.len()).is_some() => {
+        _ if needs_quiet && disturbance(&result.resources, result.members.len()).is_some() => {
             (GateOutcome::Undecided, GateReason::Disturbed)
         }
-        _ if !is_forced && is_disturbance_unknown(&result.resources, result.members.len()) => {
+        _ if needs_quiet && is_disturbance_unknown(&result.resources, result.members.len()) => {
             (GateOutcome::Undecided, GateReason::MachineUnmeasured)
         }
-        _ if !is_forced && result.load.steady_state.is_some_and(|state| state != SteadyState::Reached) => {
+        _ if needs_quiet && result.load.steady_state.is_some_and(|state| state != SteadyState::Reached) => {
             (GateOutcome::Undecided, GateReason::Unsettled)
         }
         // A baseline with a bug was still measured in full, and the change that fixes the bug must be able to pass.
@@ -222,30 +237,45 @@ fn check_run(run: &Run, subject: GateSubject, is_forced: bool) -> GateCheck {
     GateCheck { subject, name: run.described.directory.clone(), outcome: Some(outcome), reason }
 }
 
-fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure], baseline: &Side, candidate: &Side) -> Vec<GateCheck> {
+fn check_metrics(rule: &GateRule, comparison: &Comparison, evidence: &Evidence) -> Vec<GateCheck> {
+    let Evidence { baseline, candidate, measures, main } = *evidence;
+    let are_pairs = comparison.pairs.is_some();
     let runs = || baseline.iter().chain(candidate);
     let (mut required, mut others) = (rule.metrics.clone(), Vec::new());
     if required.is_empty() {
+        if are_pairs {
+            required.extend_from_slice(main);
+        }
         // A rate search is about its capacity, so it cannot pass on the members' memory alone.
         required.extend(runs().any(|run| run.result.capacity.is_some()).then(|| Metric::Capacity.to_string()));
         required.extend(vanished(comparison, baseline, candidate));
         required.extend(grown_upper_bounds(rule, baseline, candidate));
         // The first line reports one check, which should be the largest change.
-        let largest_first = comparison.metrics.iter().sorted_by(|one, other| other.change.abs().total_cmp(&one.change.abs()));
-        others.extend(largest_first.filter(|change| change.of() != Some(Metric::FailedShare)).map(|change| &change.metric));
+        let largest_first = comparison.metrics.iter().sorted_by(|one, other| other.size().total_cmp(&one.size()));
+        let is_judged = |change: &&MetricChange| change.of() != Some(Metric::FailedShare) && (change.is_of_load() || !are_pairs);
+        others.extend(largest_first.filter(is_judged).map(|change| &change.metric));
     }
     let check = |name: &String| {
         let (metric, is_required) = (metric_of(name), required.contains(name));
         let lacks = |side: &Side| metric.is_some_and(|metric| side.iter().any(|run| run.figure(metric).is_none()));
         let undecided = Some(GateOutcome::Undecided);
         let measure = measures.iter().find(|measure| Some(measure.metric) == metric && measure.name() == *name);
-        let worsening = measure.and_then(|measure| Worsening::of(measure.metric, measure.of_runs()));
-        let is_suspect = worsening.is_some_and(|worsening| is_suspect(worsening, rule));
+        let judge = |change: &MetricChange| {
+            if !are_pairs {
+                judge(change, rule, is_required, is_suspect(measure, rule))
+            } else if is_required {
+                let (outcome, reason) = pairs::judge_main(change, rule.threshold);
+                (Some(outcome), reason)
+            } else {
+                pairs::judge_other(change, rule.threshold)
+            }
+        };
         let [failed_before, fails_now] = [baseline, candidate].map(|side| side.iter().any(|run| has_mostly_failed(run, metric)));
         let (outcome, reason) = match comparison.change(name) {
             Some(change) if change.regressed_by(rule.threshold) => (Some(GateOutcome::Failed), GateReason::Regressed),
             Some(_) if fails_now && !failed_before => (undecided, GateReason::MostlyFailed),
-            Some(change) => match judge(change, rule, is_required, is_suspect) {
+            Some(change) => match judge(change) {
+                judged @ (Some(GateOutcome::Failed), _) => judged,
                 (outcome, _) if failed_before && outcome != undecided => (undecided.filter(|_| is_required), GateReason::MostlyFailed),
                 (Some(GateOutcome::Passed), _) if metric.is_some_and(|metric| has_slower_refusals(metric, rule, baseline, candidate)) => {
                     (undecided, GateReason::SlowRefusals)
@@ -267,7 +297,8 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure],
 }
 
 /// Judges the share of failed operations, unless the user has named it, and so has chosen its threshold.
-fn check_failures(rule: &GateRule, comparison: &Comparison, measures: &[Measure], baseline: &Side, candidate: &Side) -> Option<GateCheck> {
+fn check_failures(rule: &GateRule, comparison: &Comparison, evidence: &Evidence) -> Option<GateCheck> {
+    let Evidence { baseline, candidate, measures, .. } = *evidence;
     let name = Metric::FailedShare.to_string();
     // A search overloads the cluster on purpose, and its capacity counts only the operations that succeeded.
     let is_search = baseline.iter().chain(candidate).any(|run| run.result.capacity.is_some());
@@ -279,10 +310,9 @@ fn check_failures(rule: &GateRule, comparison: &Comparison, measures: &[Measure]
         Some(change) => {
             let rule = GateRule { threshold: rule.failed_share_threshold(change.baseline), metrics: Vec::new() };
             let measure = measures.iter().find(|measure| measure.metric == Metric::FailedShare);
-            let worsening = measure.and_then(|measure| Worsening::of(measure.metric, measure.of_runs()));
             match change.regressed_by(rule.threshold) {
                 true => (Some(GateOutcome::Failed), GateReason::Regressed),
-                false => judge(change, &rule, false, worsening.is_some_and(|worsening| is_suspect(worsening, &rule))),
+                false => judge(change, &rule, false, is_suspect(measure, &rule)),
             }
         }
         None if candidate.iter().any(|run| run.figure(Metric::FailedShare).is_none()) => (undecided, GateReason::NotInCandidate),
@@ -321,7 +351,8 @@ fn grown_upper_bounds(rule: &GateRule, baseline: &Side, candidate: &Side) -> Vec
 
 /// Whether the runs suggest a regression beyond the threshold. Among many metrics some are always beyond it by chance, so one that the user
 /// did not name may be excused by the baseline's own noise, unless the change is large.
-fn is_suspect(Worsening { mean, arithmetic_mean, beyond_noise }: Worsening, rule: &GateRule) -> bool {
+fn is_suspect(measure: Option<&Measure>, rule: &GateRule) -> bool {
+    let Some(Worsening { mean, arithmetic_mean, beyond_noise }) = measure.and_then(Worsening::of) else { return false };
     match rule.metrics.is_empty() {
         true => mean > rule.threshold && (mean > SPREAD_OF_RUNS || beyond_noise > rule.threshold),
         false => mean.max(arithmetic_mean) > rule.threshold,
@@ -330,9 +361,9 @@ fn is_suspect(Worsening { mean, arithmetic_mean, beyond_noise }: Worsening, rule
 
 /// Judges a metric that was not shown to have regressed beyond the threshold.
 fn judge(change: &MetricChange, rule: &GateRule, is_required: bool, is_suspect: bool) -> (Option<GateOutcome>, GateReason) {
-    let is_beyond = |share: f64| if change.more_is_better { -share > rule.threshold } else { share > rule.threshold };
-    let bounds = (change.baseline_is_lower_bound, change.candidate_is_lower_bound);
-    let (may_be_worse, may_be_better) = if change.more_is_better { bounds } else { (bounds.1, bounds.0) };
+    let is_beyond = |share: f64| change.worsening(share) > rule.threshold;
+    let may_be_worse = change.may_be_worse();
+    let may_be_better = if change.more_is_better { change.candidate_is_lower_bound } else { change.baseline_is_lower_bound };
     let (passed, undecided) = (Some(GateOutcome::Passed), Some(GateOutcome::Undecided));
     match change.runs_needed {
         _ if is_suspect && !is_beyond(change.change) => (undecided, GateReason::UnevenRuns),

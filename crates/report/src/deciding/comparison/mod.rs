@@ -4,32 +4,35 @@
 //! Everything is read from `result.json`, `latency.hlog` and `scenario.toml` of the run directories. Only runs of earlier versions are
 //! judged again.
 
-mod bootstrap;
+mod clues;
 mod comparable;
 mod gate;
 mod intended;
-mod runs;
+mod measures;
+mod pairs;
 pub(crate) mod side;
 #[cfg(test)]
 mod worse_never_passes;
+mod worsening;
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Metric, Unit};
 
-use crate::deciding::matrix::ranking::{REPETITIONS_MIN, SPREAD_OF_RUNS, repetitions_min};
+use self::measures::{Measure, measures};
+use crate::deciding::estimate::{REPETITIONS_MIN, Role, SPREAD_OF_RUNS, pairs_min};
+use crate::deciding::matrix::criteria::{criteria, gated_in_pairs};
+use crate::deciding::matrix::variants::Variant;
 
+pub use clues::{Clue, ClueKind, Suspect};
 pub use comparable::{Difference, Mismatch, Subject};
 pub use gate::{Gate, GateCheck, GateOutcome, GateReason, GateRule, GateSubject};
 pub use intended::{etcd_flag, settings_to_accept};
-pub use side::{ComparedRun, Side, SideError, read};
+pub use side::{ComparedRun, Run, Side, SideError, read};
 
 /// Version of the shape of a comparison as JSON. It grows when a field changes its meaning or goes; new fields may come any time.
 pub const SCHEMA_VERSION: u32 = 1;
-
-/// How sure all intervals of one comparison are together: with many figures, each one's interval is wider.
-const CONFIDENCE: f64 = 0.95;
-const GATED_WEIGHT: f64 = 50.0;
 
 /// What two sets of runs have to say about each other.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -45,12 +48,21 @@ pub struct Comparison {
     /// Why the two sides are not comparable, if they were compared nevertheless.
     #[serde(rename = "obstacles")]
     pub mismatches: Vec<Mismatch>,
-    /// The probability with which all intervals contain the true change.
+    /// How many pairs the runs form, if `run --gate` made them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pairs: Option<usize>,
+    /// The least probability with which all confidence intervals together contain the true change.
     pub confidence: f64,
     /// Changes that are smaller than this share are inconclusive, whatever the interval.
     pub smallest_change: f64,
     /// The figures.
     pub metrics: Vec<MetricChange>,
+    /// Figures of the members that can explain a change, the ones that moved furthest first.
+    #[serde(default)]
+    pub clues: Vec<Clue>,
+    /// What the clues blame, the most likely first. None unless the candidate looks slower.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspects: Option<Vec<Suspect>>,
     /// The decision of `--gate`, if that was given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<Gate>,
@@ -76,14 +88,14 @@ pub struct MetricChange {
     pub unit: Unit,
     /// Whether a larger figure is the better one.
     pub more_is_better: bool,
-    /// The figure of the baseline, over all its runs.
+    /// The figure of the baseline: the geometric mean of its runs, or the arithmetic mean for a share or if a run has none of it.
     pub baseline: f64,
-    /// The figure of the candidate, over all its runs.
+    /// The same for the candidate.
     pub candidate: f64,
     /// The change from baseline to candidate as a share of the baseline; for shares the difference. An outage of zero counts as
     /// one millisecond.
     pub change: f64,
-    /// The lower end of the change's confidence interval.
+    /// The lower end of the change's confidence interval. With fewer than three runs a side, it is the least change between two runs.
     pub low: f64,
     /// The upper end of it.
     pub high: f64,
@@ -126,18 +138,30 @@ impl MetricChange {
         if self.low > 0.0 { self.low } else { self.high.min(0.0) }
     }
 
-    fn decide(&mut self, smallest_change: f64) {
-        let certain = self.least_change();
-        // A figure that is only a lower bound cannot be shown to be the smaller one.
-        let is_open = if certain > 0.0 { self.baseline_is_lower_bound } else { self.candidate_is_lower_bound };
-        self.outcome = if is_open || certain == 0.0 || certain.abs() < smallest_change {
-            ChangeOutcome::Inconclusive
-        } else if (certain > 0.0) == self.more_is_better {
-            ChangeOutcome::Improved
-        } else {
-            ChangeOutcome::Regressed
-        };
+    /// A change of this figure, with the sign that makes worse positive.
+    fn worsening(&self, change: f64) -> f64 {
+        if self.more_is_better { -change } else { change }
     }
+
+    /// Whether a lower bound may hide that the candidate is worse.
+    fn may_be_worse(&self) -> bool {
+        if self.more_is_better { self.baseline_is_lower_bound } else { self.candidate_is_lower_bound }
+    }
+
+    /// Whether it describes what clients got. The members' resources don't, and they also grow when a faster run gets more done.
+    pub(crate) fn is_of_load(&self) -> bool {
+        !matches!(self.of(), Some(Metric::Members(_)))
+    }
+
+    /// A size by which changes can be ordered, so that halving and doubling count alike.
+    pub(crate) fn size(&self) -> f64 {
+        if self.unit == Unit::Share { self.change.abs() } else { self.change.ln_1p().abs() }
+    }
+}
+
+/// The fewest pairs with which a gate can pass.
+pub fn gate_pairs_min() -> usize {
+    pairs_min(Role::Main)
 }
 
 /// Compares two sides.
@@ -165,60 +189,65 @@ pub(crate) fn decide(
     is_forced: bool,
     rule: Option<&GateRule>,
 ) -> Result<Comparison, Vec<Mismatch>> {
-    decide_with(bootstrap::RESAMPLES, baseline, candidate, varied, is_forced, rule)
-}
-
-fn decide_with(
-    resamples: usize,
-    baseline: &Side,
-    candidate: &Side,
-    varied: &[String],
-    is_forced: bool,
-    rule: Option<&GateRule>,
-) -> Result<Comparison, Vec<Mismatch>> {
     let [of_baseline, of_candidate] = [baseline, candidate].map(|side| side.first().map(side::Run::varied_keys).unwrap_or_default());
     let varied: Vec<&String> = of_baseline.iter().filter(|key| of_candidate.contains(key)).chain(varied).collect();
-    let is_intended = |difference: &Difference| varied.iter().any(|key| intended::explains(key, difference));
+    let pairs = side::pairs(baseline, candidate);
+    // A gate has made both sides from one plan, so whatever differs follows from what it varied.
+    let is_intended = |difference: &Difference| pairs.is_some() || varied.iter().any(|key| intended::explains(key, difference));
     let (differences, mismatches) = comparable::examine(baseline, candidate, is_intended);
     if !is_forced && mismatches.iter().any(|mismatch| rule.is_none() || mismatch.is_in_setup()) {
         return Err(mismatches);
     }
     let runs_min = baseline.len().min(candidate.len());
-    let smallest_change = if runs_min < REPETITIONS_MIN { SPREAD_OF_RUNS } else { 0.0 };
-    let gated = rule.map_or(&[][..], |rule| &rule.metrics);
-    let measures = bootstrap::measures(baseline, candidate, gated);
-    let is_decided = |metric: Metric| runs_min >= repetitions_min(metric);
-    // The intervals share the 5% chance of an error. Metrics that a gate names get most of it, which makes their intervals narrower.
-    let gated: Vec<Metric> = gated.iter().filter_map(|name| metric_of(name)).collect();
-    let weight = |metric: Metric| if gated.contains(&metric) { GATED_WEIGHT } else { 1.0 };
-    let weights: f64 = measures.iter().filter(|measure| is_decided(measure.metric)).map(|measure| weight(measure.metric)).sum();
-    let mut metrics = Vec::new();
-    for measure in &measures {
-        let level = 1.0 - (1.0 - CONFIDENCE) * weight(measure.metric) / weights.max(weight(measure.metric));
-        let Some(mut change) = bootstrap::change(measure, level, resamples) else { continue };
-        if !is_decided(measure.metric) {
-            change.runs_needed = Some(repetitions_min(measure.metric));
-        } else if change.low == change.high && runs_min < REPETITIONS_MIN && measure.is_thin() {
-            change.runs_needed = Some(REPETITIONS_MIN);
-        } else {
-            change.decide(smallest_change);
-        }
-        metrics.push(change);
-    }
-    let described = |side: &Side| side.iter().map(|run| run.described.clone()).collect();
+    let smallest_change = if runs_min < REPETITIONS_MIN && pairs.is_none() { SPREAD_OF_RUNS } else { 0.0 };
+    let [baseline_runs, candidate_runs] = [baseline, candidate].map(|side| side::described(side, pairs.is_some()));
+    let named = rule.map_or(&[][..], |rule| &rule.metrics);
+    let variants = [&baseline_runs, &candidate_runs].map(|runs| variant("", runs));
+    let main = if named.is_empty() { main_metrics(&variants, pairs.is_some()) } else { named.to_vec() };
+    let measures = measures(baseline, candidate, &main);
+    // Every gate judges the failures, and a gate over pairs must be able to do so as soon as it can pass.
+    let is_main = |measure: &Measure| main.contains(&measure.name()) || pairs.is_some() && measure.metric == Metric::FailedShare;
+    let role = |measure: &Measure| if is_main(measure) { Role::Main } else { Role::Other };
+    let metrics = measures.iter().filter_map(|measure| measure.change(role(measure))).collect_vec();
+    let confidence = (1.0 - measures.iter().map(|measure| role(measure).error()).sum::<f64>()).max(0.0);
+    let clues = clues::clues(baseline, candidate);
+    let looks_slower = |change: &MetricChange| {
+        let is_large = main.contains(&change.metric) && change.worsening(change.change) > SPREAD_OF_RUNS;
+        change.is_of_load() && (change.outcome == ChangeOutcome::Regressed || is_large)
+    };
+    let suspects = metrics.iter().any(looks_slower).then(|| clues::suspects(&clues, baseline, candidate));
     let mut comparison = Comparison {
         schema_version: SCHEMA_VERSION,
-        baseline: described(baseline),
-        candidate: described(candidate),
+        baseline: baseline_runs,
+        candidate: candidate_runs,
         differences,
         mismatches,
-        confidence: CONFIDENCE,
+        pairs,
+        confidence,
         smallest_change,
         metrics,
+        clues,
+        suspects,
         gate: None,
     };
-    comparison.gate = rule.map(|rule| gate::decide(rule, &comparison, &measures, baseline, candidate, is_forced));
+    comparison.gate = rule
+        .map(|rule| gate::decide(rule, &comparison, &gate::Evidence { baseline, candidate, measures: &measures, main: &main }, is_forced));
     Ok(comparison)
+}
+
+/// A side as a matrix would show it.
+pub(crate) fn variant<'a>(id: &'a str, runs: &'a [ComparedRun]) -> Variant<'a> {
+    Variant { id, settings: Vec::new(), runs: runs.iter().filter_map(|run| run.row.as_ref()).collect() }
+}
+
+/// The names of the metrics that say which side is faster, unless the user has chosen others.
+fn main_metrics(variants: &[Variant; 2], are_pairs: bool) -> Vec<String> {
+    if are_pairs {
+        return gated_in_pairs(variants).iter().map(Metric::to_string).collect();
+    }
+    let is_common = |metric: &Metric| variants.iter().all(|variant| variant.median(*metric).is_some());
+    let (metrics, _) = criteria(variants, &variants.each_ref());
+    metrics.into_iter().find(is_common).iter().map(Metric::to_string).collect()
 }
 
 pub fn comparison_schema() -> serde_json::Value {

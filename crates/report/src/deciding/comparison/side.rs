@@ -7,6 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
@@ -16,6 +17,7 @@ use ticketcd_history::run_file::{self, RunFileError};
 use ticketcd_history::run_info::Profile;
 
 use super::intended::etcd_flag;
+use crate::deciding::estimate::Sides;
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::stored::{FILE_BYTES_MAX, Rebuild, Stored, StoredError, is_plain_name, read_matrix};
@@ -32,6 +34,12 @@ pub struct ComparedRun {
     pub strategy: String,
     /// Its version of etcd.
     pub etcd_version: String,
+    /// The SHA-256 hash of its etcd binary. Empty if ticketcd did not start that binary.
+    #[serde(default)]
+    pub etcd_sha256: String,
+    /// Where that binary was.
+    #[serde(default)]
+    pub etcd_path: String,
     /// Its seed.
     pub seed: u64,
     /// How it ended.
@@ -50,7 +58,9 @@ pub struct ComparedRun {
 pub struct Run {
     pub(super) described: ComparedRun,
     pub(crate) result: RunResult,
-    directory: PathBuf,
+    pub(crate) directory: PathBuf,
+    /// The directory of the gate that made it, and the number of its pair there.
+    pub(super) pair: Option<(PathBuf, u32)>,
     /// The resolved scenario by dotted key, and its etcd flags by name.
     pub(super) settings: BTreeMap<String, String>,
     /// The latencies of each second, by tag: `purchase.response`.
@@ -79,6 +89,28 @@ pub(crate) type SecondLatencies = BTreeMap<String, BTreeMap<u64, Latencies>>;
 
 /// One side of a comparison: its runs.
 pub type Side = [Run];
+
+/// How many pairs the runs form. None unless one gate made all of them.
+pub(super) fn pairs(baseline: &Side, candidate: &Side) -> Option<usize> {
+    let gate = baseline.iter().chain(candidate).map(|run| run.pair.as_ref().map(|(gate, _)| gate)).all_equal_value().ok()?;
+    let is_whole = |run: &&Run| candidate.iter().any(|other| other.pair == run.pair);
+    Some(baseline.iter().filter(is_whole).count()).filter(|pairs| gate.is_some() && *pairs > 0)
+}
+
+/// A figure of every run. None if a run lacks it.
+pub(super) fn sides_of(baseline: &Side, candidate: &Side, figure: impl Fn(&Run) -> Option<f64>) -> Option<Sides> {
+    let are_pairs = pairs(baseline, candidate).is_some();
+    let figures = |side: &Side| side.iter().map(|run| Some((run.pair_if(are_pairs), figure(run)?))).collect::<Option<Vec<_>>>();
+    Some(Sides::new([figures(baseline)?, figures(candidate)?]))
+}
+
+pub(super) fn described(side: &Side, are_pairs: bool) -> Vec<ComparedRun> {
+    let with_pair = |run: &Run| {
+        let row = run.described.row.clone().map(|row| MatrixRow { pair: run.pair_if(are_pairs), ..row });
+        ComparedRun { row, ..run.described.clone() }
+    };
+    side.iter().map(with_pair).collect()
+}
 
 /// A run directory cannot be compared.
 #[derive(Debug, thiserror::Error)]
@@ -129,20 +161,47 @@ fn runs_of(path: &Path) -> (Vec<PathBuf>, usize) {
 impl Run {
     /// A run that has no directory.
     #[cfg(test)]
-    pub(super) fn made(result: RunResult, latency: SecondLatencies) -> Self {
+    pub(crate) fn made(result: RunResult) -> Self {
         let described = ComparedRun {
             directory: format!("run-{}", result.seed),
             scenario: String::new(),
             strategy: String::new(),
             etcd_version: String::new(),
+            etcd_sha256: String::new(),
+            etcd_path: String::new(),
             seed: result.seed,
             verdict: result.verdict,
             tool_profile: None,
             rejected_operations: 0,
             stall_caveat: None,
-            row: None,
+            row: Some(MatrixRow::new(&result, String::new())),
         };
-        Self { described, result, directory: PathBuf::new(), settings: BTreeMap::new(), latency, incomplete_matrix: None }
+        Self {
+            described,
+            result,
+            directory: PathBuf::new(),
+            pair: None,
+            settings: BTreeMap::new(),
+            latency: SecondLatencies::new(),
+            incomplete_matrix: None,
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn in_pair(self, gate: PathBuf, number: u32) -> Self {
+        Self { pair: Some((gate, number)), ..self }
+    }
+
+    /// The same under the last part of its directory, for a comparison that is kept beside its runs.
+    #[must_use]
+    pub fn named_within_matrix(mut self) -> Self {
+        self.described.directory = self.directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        self
+    }
+
+    /// The number of its pair counts only if the other side has the partners.
+    fn pair_if(&self, are_pairs: bool) -> Option<u32> {
+        self.pair.as_ref().filter(|_| are_pairs).map(|(_, number)| *number)
     }
 
     /// The stored figure of a metric over the whole load.
@@ -190,12 +249,16 @@ impl Run {
         settings.extend(catalogue.map(|hash| ("dataset.catalogue.sha256".to_owned(), hash)));
         let latency = latency(&log).ok_or_else(|| shape("latency.hlog"))?;
         let matrix = read_matrix(&directory.join(".."));
-        let is_unsafe = matrix.is_some_and(|matrix| matrix.rows.iter().any(|row| row.is_unsafe && directory.ends_with(&row.directory)));
+        let row = matrix.into_iter().flat_map(|matrix| matrix.rows).find(|row| directory.ends_with(&row.directory));
+        let is_unsafe = row.as_ref().is_some_and(|row| row.is_unsafe);
+        let pair = directory.join("..").canonicalize().ok().zip(row.and_then(|row| row.pair));
         let described = ComparedRun {
             directory: directory.display().to_string(),
             scenario: result.scenario.clone(),
             strategy: result.strategy.to_string(),
             etcd_version: result.etcd_version.clone(),
+            etcd_sha256: result.etcd.sha256.clone(),
+            etcd_path: result.etcd.path.clone(),
             seed: result.seed,
             verdict: result.verdict,
             row: Some(MatrixRow { variant: String::new(), is_unsafe, ..MatrixRow::new(&result, String::new()) }),
@@ -203,7 +266,7 @@ impl Run {
             rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty() && !result.is_staged).map(str::to_owned),
         };
-        Ok(Self { described, result, directory: directory.to_owned(), settings, latency, incomplete_matrix: None })
+        Ok(Self { described, result, directory: directory.to_owned(), pair, settings, latency, incomplete_matrix: None })
     }
 }
 

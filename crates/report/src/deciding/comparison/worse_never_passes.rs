@@ -10,18 +10,15 @@ use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::Purpose;
 
 use super::side::Run;
-use super::{Gate, GateOutcome, GateReason, GateRule, decide_with};
+use super::{Gate, GateOutcome, GateReason, GateRule, decide};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::measuring::latency::{Clock, LatencyLine, Timed, line};
 use crate::measuring::member_figures::MemberFigures;
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::ranked::empty_histogram;
 use crate::measuring::resources::MemberResources;
-use crate::measuring::series::SecondResult;
 use crate::testing::{noise, seeded, with_figures};
 
-/// Resampling only widens an interval, and no pass depends on one. With so few resamples, a gate fails at least as often as a real one.
-const RESAMPLES: usize = 4;
 const SECONDS: u64 = 5;
 const THROUGHPUT: &str = "purchases_per_second";
 
@@ -52,18 +49,22 @@ impl Figures {
     fn run(self, seed: u64, purchases: &LatencyLine) -> Run {
         let sold = (10_000.0 * self.rate) as u64;
         let mut result = RunResult { verdict: RunVerdict::Pass, seed, ..RunResult::default() };
-        let outcomes = OutcomeCounts { succeeded: sold, ..OutcomeCounts::default() };
-        let second =
-            |second| SecondResult { second, length_seconds: 1.0, outcomes, offered: sold, achieved: sold, sold, ..SecondResult::default() };
-        result.series = (0..SECONDS).map(second).collect();
+        result.load.purchases_per_second = sold as f64;
         (result.load.seconds, result.load.sold, result.load.failed_share) = (SECONDS as f64, sold * SECONDS, Some(0.0));
         let [resident_mib, database_mib, cpu_percent] = self.resources.map(|factor| 50.0 * factor);
         result.resources.members = vec![MemberResources { resident_mib, database_mib, cpu_percent, ..MemberResources::default() }];
-        result.latency.extend((!self.has_no_latency).then(|| LatencyLine { count: sold * SECONDS, ..purchases.clone() }));
-        let groups = self.latencies.into_iter().zip([(5e3, 80), (2e4, 17), (8e4, 3)]);
-        let latencies = groups.map(|(factor, (usual_us, percent))| ((factor * usual_us) as u64, sold * percent / 100)).collect_vec();
-        let seconds = (0..SECONDS).map(|second| (second, latencies.clone())).collect();
-        Run::made(with_figures(result), [("purchase.response".to_owned(), seconds)].into_iter().filter(|_| !self.has_no_latency).collect())
+        let [p50_ms, p95_ms, p99_ms] = [(0, 5.0), (1, 20.0), (2, 80.0)].map(|(index, usual_ms)| usual_ms * self.latencies[index]);
+        if !self.has_no_latency {
+            result.latency.push(LatencyLine {
+                count: sold * SECONDS,
+                p50_ms,
+                p95_ms,
+                p99_ms,
+                too_few_for: Vec::new(),
+                ..purchases.clone()
+            });
+        }
+        Run::made(with_figures(result))
     }
 }
 
@@ -75,7 +76,7 @@ fn gate(baseline: &[Figures], candidate: &[Figures], threshold: f64, metric: Opt
         baseline.iter().chain(candidate).zip(0..).map(|(figures, seed)| PURCHASES.with(|line| figures.run(seed, line))).collect_vec();
     let (baseline, candidate) = runs.split_at(baseline.len());
     let rule = GateRule { threshold, metrics: metric.into_iter().map(str::to_owned).collect() };
-    decide_with(RESAMPLES, baseline, candidate, &[], false, Some(&rule)).unwrap().gate.unwrap()
+    decide(baseline, candidate, &[], false, Some(&rule)).unwrap().gate.unwrap()
 }
 
 proptest! {
@@ -121,10 +122,10 @@ proptest! {
 }
 
 #[test]
-fn a_run_that_is_too_slow_to_weigh_in_the_percentiles_holds_the_candidate_back() {
+fn a_single_very_slow_run_holds_the_candidate_back() {
     let usual = Figures::noisy(&mut ChaCha8Rng::seed_from_u64(1), 0.0);
     let gate = gate(&[usual; 3], &[usual, usual, usual.slowed(100.0)], 0.4, Some("purchase.response.p99"));
-    assert_eq!((gate.outcome, gate.checks[0].reason), (GateOutcome::Undecided, GateReason::UnevenRuns));
+    assert_eq!((gate.outcome, gate.checks[0].reason), (GateOutcome::Undecided, GateReason::Unconfirmed));
 }
 
 #[test]
@@ -152,7 +153,7 @@ fn an_election_that_favours_one_side_neither_passes_nor_fails_the_candidate() {
     let rule = GateRule { threshold: 0.05, metrics: vec![THROUGHPUT.to_owned()] };
     for (figures, leaders) in [(usual.slowed(2.0), [0, 1]), (usual, [1, 0])] {
         let (baseline, candidate) = (side(usual, leaders[0], 0..3), side(figures, leaders[1], 3..6));
-        let gate = decide_with(RESAMPLES, &baseline, &candidate, &[], false, Some(&rule)).unwrap().gate.unwrap();
+        let gate = decide(&baseline, &candidate, &[], false, Some(&rule)).unwrap().gate.unwrap();
         assert_eq!((gate.outcome, gate.checks[0].reason), (GateOutcome::Undecided, GateReason::OtherLeader));
     }
 }

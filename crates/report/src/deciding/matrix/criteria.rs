@@ -8,8 +8,9 @@ use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic
 use ticketcd_history::annotation::Purpose;
 
 use super::MatrixRow;
-use super::ranking::{Ranking, SPREAD_OF_RUNS, Tested};
+use super::ranking::Ranking;
 use super::variants::{Variant, all_runs};
+use crate::deciding::estimate::{Role, SPREAD_OF_RUNS};
 use crate::deciding::spread::Median;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::latency::is_load;
@@ -82,13 +83,32 @@ pub(crate) fn criteria<'a>(variants: &[Variant], ranked: &[&'a Variant<'a>]) -> 
     (outage.into_iter().chain(speed).chain(latencies).collect(), why)
 }
 
+/// The metrics that a gate over pairs must show to be acceptable, unless the user names others. The first variant is the baseline.
+///
+/// Unlike the [`criteria`], they don't depend on the bottleneck, which changes with the noise. And they are medians, because a tail
+/// would take far more pairs.
+pub(crate) fn gated_in_pairs(variants: &[Variant]) -> Vec<Metric> {
+    let of_load = if all_runs(variants).any(|row| row.is_staged) {
+        None
+    } else if has_crowd(variants) {
+        Some(of_fans(Fate::GotTickets, FateColumn::P50))
+    } else if all_runs(variants).any(|row| row.load_model == Some(LoadModel::OpenLoop)) {
+        operations(variants).first().map(|operation| response(*operation, Statistic::P50))
+    } else {
+        Some(speed(variants))
+    };
+    let loses_leader = |baseline: &Variant| baseline.median(Metric::LeaderOutage).is_some_and(|outage| outage.value > 0.0);
+    let has_failover = all_runs(variants).any(|row| !row.faults.is_empty()) && variants.first().is_some_and(loses_leader);
+    of_load.into_iter().chain((has_failover || of_load.is_none()).then_some(WRITE_OUTAGE)).collect()
+}
+
 /// Whether the variant with the highest rate also sold clearly the most over its whole run. The others then had more tickets left, so the
 /// stock cannot explain its lead.
 fn has_one_best_seller(ranked: &[&Variant]) -> bool {
     let sold = |variant: &Variant| {
         Median::of(variant.measured().map(|row| row.sold as f64 + row.sold_in_warm_up as f64).collect()).map_or(0.0, |sold| sold.median)
     };
-    let Some(Ranking { leaders, beaten, .. }) = Ranking::of(ranked, Metric::PurchasesPerSecond, &[]) else { return false };
+    let Some(Ranking { leaders, beaten, .. }) = Ranking::of(ranked, Metric::PurchasesPerSecond, Role::Main) else { return false };
     matches!(&leaders[..], [best] if beaten.iter().all(|other| sold(best.variant) > sold(other.variant) * (1.0 + SPREAD_OF_RUNS)))
 }
 
@@ -97,19 +117,19 @@ pub(crate) fn sold_out_share(ranked: &[&Variant]) -> f64 {
 }
 
 /// The ranking by the first metric, and if that ends in a tie, the first one that breaks it.
-pub(crate) fn rankings<'a>(ranked: &[&'a Variant<'a>], metrics: Vec<Metric>, tested: &Tested) -> Vec<Ranking<'a>> {
+pub(crate) fn rankings<'a>(ranked: &[&'a Variant<'a>], metrics: Vec<Metric>) -> Vec<Ranking<'a>> {
     let mut metrics = metrics.into_iter();
-    let Some(first) = metrics.find_map(|metric| Ranking::of(ranked, metric, tested)) else { return Vec::new() };
+    let Some(first) = metrics.find_map(|metric| Ranking::of(ranked, metric, Role::Main)) else { return Vec::new() };
     // Lower bounds are no tie: the true figures may be far apart.
     if first.leaders.iter().any(|entry| entry.figure.is_lower_bound()) {
         return vec![first];
     }
     let is_tied = |variant: &&Variant| first.leaders.iter().any(|entry| entry.variant.id == variant.id);
     let tied: Vec<&Variant> = ranked.iter().copied().filter(is_tied).collect();
-    let mut others = metrics.chain([MEMORY]).filter_map(|metric| Ranking::of(&tied, metric, tested));
+    let mut others = metrics.chain([MEMORY]).filter_map(|metric| Ranking::of(&tied, metric, Role::Other));
     let Some(second) = others.find(|ranking| !ranking.beaten.is_empty()) else { return vec![first] };
     // One of several metrics easily differs by chance, so it takes evidence to become the headline.
-    let is_confirmed = second.runs >= second.runs_needed || tested.iter().any(|(metric, _)| *metric == second.metric);
+    let is_confirmed = second.runs >= second.runs_needed;
     // That the variants pay the same for the loss of a leader is the answer, whatever else differs between them.
     let has_lost_leader = ranked.iter().flat_map(|variant| variant.values(Metric::LeaderOutage)).any(|outage| outage > 0.0);
     let is_cost = first.metric == FANS_OVER_BOUND || first.metric == WRITE_OUTAGE && has_lost_leader;

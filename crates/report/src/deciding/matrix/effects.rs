@@ -7,6 +7,7 @@ use ticketcd_base::settings::metric::Metric;
 use super::VariedSetting;
 use super::ranking::{Ranking, by_size};
 use super::variants::Variant;
+use crate::deciding::estimate::Role;
 
 /// The largest ratio that counts in the size of an effect. A figure of zero would make it infinite.
 const RATIO_MAX: f64 = 1e6;
@@ -65,7 +66,7 @@ pub(crate) fn effects<'a>(
         let ranking = |wanted: &String| {
             let rivals = ranked.iter().copied().filter(|variant| combination(variant) == *wanted).collect_vec();
             let mut unsettled = unsettled.iter().filter(|variant| combination(variant) == *wanted);
-            let ranking = Ranking::of(&rivals, metric, &[]).filter(|_| rivals.len() > 1)?;
+            let ranking = Ranking::of(&rivals, metric, Role::Main).filter(|_| rivals.len() > 1)?;
             (!unsettled.any(|variant| ranking.is_outdone_by(variant))).then_some(ranking)
         };
         let rankings = combinations.iter().filter_map(ranking).collect_vec();

@@ -16,6 +16,7 @@ use ticketcd_history::names::{FaultKind, StrategyName};
 use ticketcd_history::run_info::{CrowdInfo, Profile};
 use ticketcd_judge::explain::Explain;
 
+use crate::deciding::comparison::GateRule;
 use crate::deciding::objectives::ObjectiveResult;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, spreads};
@@ -63,6 +64,19 @@ pub struct MatrixResult {
     /// What the runs show together, where they are the suite of `ticketcd verify`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,
+    /// What was demanded, if the runs are the pairs of `run --gate`. The first variant is the baseline, and `comparison.json` has the
+    /// decision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate: Option<GatePlan>,
+}
+
+/// What `run --gate` was asked to do.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct GatePlan {
+    /// What it demands of the candidate.
+    pub rule: GateRule,
+    /// The time within which it adds pairs.
+    pub budget_seconds: u64,
 }
 
 /// All runs of one variant: they differ only in their seeds.
@@ -110,6 +124,9 @@ impl fmt::Display for VariedSetting {
 pub struct MatrixRow {
     /// The variant that it is a run of.
     pub variant: String,
+    /// The number of its pair, from 1, if `run --gate` made it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pair: Option<u32>,
     /// The varied settings, with the values of its variant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<VariedSetting>,
@@ -288,6 +305,7 @@ impl MatrixResult {
             variants,
             not_run,
             verification: None,
+            gate: None,
         }
     }
 
@@ -366,6 +384,7 @@ impl MatrixRow {
         let has_built_in_shop = result.load.orders() > 0 && result.load.script_copies.is_none() && result.sources().api.is_none();
         Self {
             variant: result.strategy.to_string(),
+            pair: None,
             settings: Vec::new(),
             timed: lines.map(|line| (line.operation.name(), line.count)).into_grouping_map().max().into_iter().collect(),
             rejected_operations: result.rejected_operations(),

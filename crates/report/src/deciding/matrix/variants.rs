@@ -61,6 +61,11 @@ impl Variant<'_> {
         self.measured().filter_map(|row| row.figure(metric)).collect()
     }
 
+    /// The same, each with the number of its pair if a gate made the run.
+    pub(crate) fn by_pair(&self, metric: Metric) -> Vec<(Option<u32>, f64)> {
+        self.measured().filter_map(|row| Some((row.pair, row.figure(metric)?))).collect()
+    }
+
     /// What limited most of its runs.
     pub(crate) fn bottleneck(&self) -> Option<LimitKind> {
         let limits = self.measured().filter_map(|row| row.limited_by).collect_vec();

@@ -3,7 +3,7 @@
 use ticketcd_base::settings::metric::{Clock, Metric, Unit};
 
 use super::{ChangeOutcome, Comparison, MetricChange};
-use crate::deciding::matrix::ranking::REPETITIONS_MIN;
+use crate::deciding::estimate::REPETITIONS_MIN;
 use crate::measuring::figure::Figure;
 use crate::numbers::{count, milliseconds, tenths};
 
@@ -27,7 +27,7 @@ pub(super) fn difference(metric: &MetricChange) -> String {
 pub(super) fn interval(metric: &MetricChange, comparison: &Comparison) -> String {
     let runs = comparison.baseline.len().min(comparison.candidate.len());
     if let Some(needed) = metric.runs_needed {
-        return format!("needs {needed} runs");
+        return format!("needs {needed} {}", if comparison.pairs.is_some() { "pairs" } else { "runs" });
     }
     if metric.baseline_is_lower_bound && metric.candidate_is_lower_bound {
         return "-".to_owned();
@@ -39,6 +39,7 @@ pub(super) fn interval(metric: &MetricChange, comparison: &Comparison) -> String
         Some([_, high]) if metric.baseline_is_lower_bound => format!("{high} or {lower}"),
         Some([low, high]) => format!("{low} to {high}"),
         None if runs < REPETITIONS_MIN && metric.outcome == ChangeOutcome::Inconclusive => format!("needs {REPETITIONS_MIN} runs"),
+        None if runs == 1 => "a single run".to_owned(),
         None => "no spread".to_owned(),
     }
 }
@@ -55,7 +56,7 @@ fn change_of(metric: &MetricChange, change: f64, is_precise: bool) -> String {
 }
 
 /// A change: `+3.4%`, `-12%`, `+1,730%`, `0%`. A share changes by percentage points: `+12 pp`.
-fn format_change(share: f64, unit: Unit, is_precise: bool) -> String {
+pub(super) fn format_change(share: f64, unit: Unit, is_precise: bool) -> String {
     let size = (share * 100.0).abs();
     let sign = if share < 0.0 { "-" } else { "+" };
     let unit = if unit == Unit::Share { " pp" } else { "%" };

@@ -1,7 +1,7 @@
 //! A gate's decision in words. Every output takes its sentences from here, so that they all agree.
 
 use itertools::Itertools as _;
-use quick_junit::TestCaseStatus;
+use quick_junit::{TestCaseStatus, TestSuite};
 use ticketcd_base::terminal::{Screen, TITLE};
 
 use super::change_text::{difference, explain_lower_bound, figures, interval};
@@ -15,11 +15,12 @@ use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table};
 
 /// The first line: the decision and its main reason.
 pub(super) fn summary(gate: &Gate, comparison: &Comparison) -> String {
-    let deciding = gate.checks.first().filter(|check| check.outcome == Some(gate.outcome));
+    let deciding = deciding(gate, comparison);
     let why = || deciding.map_or_else(|| "the runs have no metric in common".to_owned(), |check| explain(check, gate, comparison));
     match gate.outcome {
         GateOutcome::Failed => format!("Gate failed: {}.", why()),
         GateOutcome::Undecided => format!("Gate could not decide: {}.", why()),
+        GateOutcome::Passed if comparison.pairs.is_some() => format!("Gate passed: {}.", why()),
         GateOutcome::Passed => {
             let (judged, skipped): (Vec<_>, Vec<_>) = metrics(gate).partition(|check| check.outcome.is_some());
             let names = |checks: &[&GateCheck], conjunction| match gate.rule.metrics.is_empty() {
@@ -32,6 +33,32 @@ pub(super) fn summary(gate: &Gate, comparison: &Comparison) -> String {
             format!("Gate passed: no {confirmed}regression{beyond} in {}{skipped}.", names(&judged, "or"))
         }
     }
+}
+
+/// The check that the first line explains. A pass of stored runs has none.
+fn deciding<'gate>(gate: &'gate Gate, comparison: &Comparison) -> Option<&'gate GateCheck> {
+    match gate.outcome {
+        GateOutcome::Passed => metrics(gate).next().filter(|_| comparison.pairs.is_some()),
+        outcome => gate.checks.first().filter(|check| check.outcome == Some(outcome)),
+    }
+}
+
+/// How the first gated metric stands, to follow the number of a pair: `: purchases_per_second -3.1% (-21% to +19%)`.
+pub fn progress(comparison: &Comparison) -> String {
+    let Some(change) = comparison.gate.iter().flat_map(metrics).find_map(|check| comparison.change(&check.name)) else {
+        return String::new();
+    };
+    format!(": {} {} ({})", change.metric, difference(change), interval(change, comparison))
+}
+
+/// What the decision rests on.
+fn of_pairs(pairs: usize, gate: &Gate) -> String {
+    let ran = format!("The two sides ran in {}, in random order.", counted(pairs as u64, "pair"));
+    if gate.outcome != GateOutcome::Passed || gate.checks.iter().all(|check| check.reason != GateReason::LikelyWithin) {
+        return ran;
+    }
+    let [threshold, twice] = [1.0, 2.0].map(|factor| percentage(factor * gate.rule.threshold));
+    format!("{ran} They rule out a regression of {twice}, but were too noisy to rule out {threshold}.")
 }
 
 fn metrics(gate: &Gate) -> impl Iterator<Item = &GateCheck> {
@@ -66,8 +93,14 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
     let went = comparison.change(name).map_or_else(String::new, |change| {
         let [before, after] = figures(change);
         let is_unknown = change.baseline_is_lower_bound && change.candidate_is_lower_bound;
-        format!("{name} went from {before} to {after}{}", if is_unknown { String::new() } else { format!(" ({})", difference(change)) })
+        let amount = match comparison.pairs {
+            _ if is_unknown => String::new(),
+            Some(_) if change.runs_needed.is_none() => format!(" ({}, interval {})", difference(change), interval(change, comparison)),
+            _ => format!(" ({})", difference(change)),
+        };
+        format!("{name} went from {before} to {after}{amount}")
     });
+    let are_pairs = comparison.pairs.is_some();
     match check.reason {
         GateReason::Verdict(RunVerdict::Violation) => format!("{run} had a violation"),
         GateReason::Verdict(RunVerdict::ObjectiveMissed) => format!("{run} missed an objective"),
@@ -84,10 +117,16 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::OtherLeader => {
             "one side's clients talked to the leader far more than the other side's clients; repeat both with --target-leader".to_owned()
         }
+        GateReason::Within if are_pairs => format!("{went}, within the threshold of {threshold}"),
         GateReason::Within => went,
+        GateReason::LikelyWithin => format!("{went}, probably within the threshold of {threshold}"),
+        GateReason::LikelyRegressed => format!("{went}, which is worse, and probably beyond the threshold of {threshold}"),
+        GateReason::TooNoisy => format!("{went}, which is too uncertain for a threshold of {threshold}; allow more pairs with --budget"),
+        GateReason::Unconfirmed if are_pairs => format!("{went}, but the pairs don't confirm a regression beyond {threshold}"),
+        GateReason::RunsNeeded(pairs) if are_pairs => format!("{went}, but judging it needs {pairs} pairs; allow more with --budget"),
         GateReason::Regressed => format!("{went}, beyond the threshold of {threshold}"),
         GateReason::Unconfirmed => format!("{went}, but it takes more or longer runs to confirm a regression beyond {threshold}"),
-        GateReason::UnevenRuns => format!("{went} over all runs, but some candidate runs are far worse than that; repeat them"),
+        GateReason::UnevenRuns => format!("{went} on average, but some candidate runs are far worse than that; repeat them"),
         GateReason::RunsNeeded(runs) => format!("{went}, but judging it needs {runs} runs on each side"),
         GateReason::LowerBound => format!("{went}, and a figure marked ≥ may be any amount higher"),
         GateReason::MostlyFailed => format!("{name} leaves out most operations of a run, because they failed"),
@@ -102,11 +141,16 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
 /// The decision, the further reasons and `warnings`, and a table of the metrics that were named or did not plainly pass.
 pub(super) fn blocks(gate: &Gate, comparison: &Comparison, warnings: Vec<String>, format: Format, screen: Screen) -> Vec<Block> {
     let is_plain = |check: &GateCheck| matches!(check.reason, GateReason::Within | GateReason::Verdict(RunVerdict::Pass));
-    let remarkable = gate.checks.iter().filter(|check| check.outcome.is_some() && !is_plain(check));
-    // One example of each reason is enough, and the first line already has one unless the gate passed.
+    // A metric that looks too bad matters beside a pass. Beside a failure, it has usually just moved with the metric that failed.
+    let is_open = |check: &GateCheck| check.outcome.is_none() && check.reason == GateReason::Unconfirmed;
+    let is_passed = gate.outcome == GateOutcome::Passed;
+    let remarkable = gate.checks.iter().filter(|check| check.outcome.is_some() && !is_plain(check) || is_open(check) && is_passed);
+    // One example of each reason is enough, and the first line may already have one.
     let examples = remarkable.clone().dedup_by(|one, other| (one.subject, one.reason) == (other.subject, other.reason));
-    let further = examples.skip(usize::from(gate.outcome != GateOutcome::Passed));
-    let mut sentences = further.map(|check| format!("Note: {}.", explain(check, gate, comparison))).collect_vec();
+    let is_deciding = |check: &GateCheck| deciding(gate, comparison).is_some_and(|first| std::ptr::eq(first, check));
+    let further = examples.filter(|check| !is_deciding(check));
+    let mut sentences = Vec::from_iter(comparison.pairs.map(|pairs| of_pairs(pairs, gate)));
+    sentences.extend(further.map(|check| format!("Note: {}.", explain(check, gate, comparison))));
     let bounds = remarkable.filter(|check| check.reason == GateReason::LowerBound).filter_map(|check| comparison.change(&check.name));
     sentences.extend(bounds.map(explain_lower_bound).unique().map(str::to_owned).chain(warnings));
 
@@ -120,15 +164,14 @@ pub(super) fn blocks(gate: &Gate, comparison: &Comparison, warnings: Vec<String>
     }
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#confidence interval", "!gate"]);
     let failures = gate.checks.iter().filter(|check| check.subject == GateSubject::Failures);
-    for check in metrics(gate).chain(failures).filter(|check| !gate.rule.metrics.is_empty() || !is_plain(check)) {
-        let (Outcome(outcome, tone), change) = (shown(check.outcome), comparison.change(&check.name));
+    for check in metrics(gate).chain(failures).filter(|check| !gate.rule.metrics.is_empty() || !is_plain(check) || is_deciding(check)) {
+        let Outcome(outcome, tone) = if is_open(check) { Outcome("not confirmed", DOUBTFUL) } else { shown(check.outcome) };
+        let change = comparison.change(&check.name);
         let [before, after] = change.map_or_else(|| ["-"; 2].map(str::to_owned), figures);
         let interval = change.map_or_else(|| "-".to_owned(), |change| interval(change, comparison));
         table.row(tone.class, String::new(), [check.name.clone(), before, after, interval, outcome.to_owned()]);
     }
     blocks.extend((!table.is_empty()).then_some([Block::Gap, Block::Table(table, 0)]).into_iter().flatten());
-    let text = "For reference, here are the runs' own verdicts and all changes, whether or not they count for the gate.".to_owned();
-    blocks.extend([Block::Gap, Block::Line { lead: String::new(), text }]);
     blocks
 }
 
@@ -143,7 +186,10 @@ fn shown(outcome: Option<GateOutcome>) -> Outcome {
 
 /// The gate as JUnit XML, with a test case for the decision and one for each check. None if the comparison has no gate.
 pub fn junit(comparison: &Comparison) -> Option<String> {
-    let gate = comparison.gate.as_ref()?;
+    Some(junit::xml([junit_suite(comparison.gate.as_ref()?, comparison)]))
+}
+
+pub(crate) fn junit_suite(gate: &Gate, comparison: &Comparison) -> TestSuite {
     let case = |class, name: &str, outcome, sentence: &str| {
         let status = match outcome {
             Some(GateOutcome::Passed) => TestCaseStatus::success(),
@@ -155,5 +201,5 @@ pub fn junit(comparison: &Comparison) -> Option<String> {
     };
     let checks = gate.checks.iter().map(|check| case(subject(check), &check.name, check.outcome, &explain(check, gate, comparison)));
     let cases = [case("gate", "decision", Some(gate.outcome), &gate.summary)].into_iter().chain(checks);
-    Some(junit::xml([junit::suite("regression gate", cases)]))
+    junit::suite("regression gate", cases)
 }

@@ -1,15 +1,17 @@
 //! A comparison of two sets of runs, for the terminal, a page, Markdown and JUnit.
 
 mod change_text;
+mod clue_text;
 mod gate_text;
 mod page;
 #[cfg(test)]
 mod tests;
 mod text;
 
-pub use gate_text::junit;
+pub(crate) use gate_text::junit_suite;
+pub use gate_text::{junit, progress};
 pub use page::page;
-pub(crate) use page::{Page, charts, run_table};
+pub(crate) use page::{ListedRun, Page, charts, run_table};
 pub use text::{markdown, render};
 
 pub use crate::deciding::comparison::*;

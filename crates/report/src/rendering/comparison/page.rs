@@ -1,5 +1,7 @@
 //! The HTML page for a comparison or a matrix. It shows the answer, and draws the variants' curves in shared charts.
 
+use std::path::{Component, Path};
+
 use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_base::settings::fate::{Demand, Fate, FateColumn, FateMetric};
@@ -16,9 +18,10 @@ use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;
 use crate::numbers::{count, precise_percent, rate, whole};
 use crate::rendering::document::{self, Format};
+use crate::rendering::files::{PAGE, escaped};
 use crate::rendering::html::{CLASSES, Chart, Intervals, Line, mean};
+use crate::rendering::matrix::MatrixRow;
 use crate::rendering::matrix::curves::Curves;
-use crate::rendering::matrix::{MatrixRow, link};
 use crate::rendering::summary::verdict_word;
 use crate::table::Table;
 
@@ -34,47 +37,65 @@ pub(crate) struct Page {
     pub(crate) runs: Table,
 }
 
-/// The page of a comparison of these sides.
-pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askama::Result<String> {
+/// The page of a comparison of these sides, to be saved in `directory`.
+pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side, directory: &Path) -> askama::Result<String> {
     let [before, after] = sides(comparison).map(|side| side.label());
     let title = format!("{}: {after} against {before}", comparison.baseline.first().map_or("", |run| &run.scenario));
     let lines = [(before, baseline), (after, candidate)]
         .map(|(name, side)| (name, side.iter().map(|run| (Facts::from(run).series(), &run.latency)).collect()));
-    let runs = comparison.baseline.iter().chain(&comparison.candidate).filter_map(|run| Some((run.directory.as_str(), run.row.as_ref()?)));
+    let links = baseline.iter().chain(candidate).map(|run| link_to_report(&run.directory, directory).unwrap_or_default());
+    let runs = comparison.baseline.iter().chain(&comparison.candidate).zip(links);
+    let runs = runs.filter_map(|(run, link)| Some(ListedRun { name: &run.directory, link, row: run.row.as_ref()? })).collect_vec();
     let content = document::html(blocks(comparison, Format::Html, Screen::none(), true));
     let drawn = "Each line is the mean of a side's runs.".to_owned();
-    Page { title, content, curves: None, drawn, charts: charts(&lines), runs: run_table(runs) }.render()
+    Page { title, content, curves: None, drawn, charts: charts(&lines), runs: run_table(&runs) }.render()
 }
 
-/// A row for each run, under its name.
-pub(crate) fn run_table<'a>(runs: impl Iterator<Item = (&'a str, &'a MatrixRow)> + Clone) -> Table {
-    let is_sale = runs.clone().any(|(_, row)| row.buyers_tried > 0);
-    if runs.clone().any(|(_, row)| row.crowd.is_some()) {
+/// The link from a page in the directory `from` to the report of a run. It is relative, so that it survives in a CI system's artifact.
+/// None if the run has no report.
+fn link_to_report(run: &Path, from: &Path) -> Option<String> {
+    let report = run.join(PAGE).canonicalize().ok()?;
+    let from = from.canonicalize().ok()?;
+    let shared = report.components().zip(from.components()).take_while(|(one, other)| one == other).count();
+    let up = from.components().skip(shared).map(|_| Component::ParentDir);
+    Some(up.chain(report.components().skip(shared)).map(|step| escaped(&step.as_os_str().to_string_lossy())).join("/"))
+}
+
+/// A run in the table at the end of a page.
+pub(crate) struct ListedRun<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) link: String,
+    pub(crate) row: &'a MatrixRow,
+}
+
+pub(crate) fn run_table(runs: &[ListedRun]) -> Table {
+    let is_sale = runs.iter().any(|run| run.row.buyers_tried > 0);
+    if runs.iter().any(|run| run.row.crowd.is_some()) {
         return table_of_crowds(runs);
     }
     let figures = if is_sale { &["#orders sold", "#buyers served", "#most to one buyer"][..] } else { &["#throughput"] };
     let mut table = Table::new(&[&["run", "!verdict", "etcd", "#seed"], figures].concat()).named("many variants");
-    for (name, row) in runs {
+    for ListedRun { name, link, row } in runs {
         let speed = row.figure(if is_sale { Metric::PurchasesPerSecond } else { Metric::OperationsPerSecond }).map(rate);
         let served = format!("{} of {}", count(row.buyers_served), count(row.buyers_tried));
         let figures = [speed, Some(served), row.largest_share.map(precise_percent)].map(|cell| cell.unwrap_or_else(|| "-".to_owned()));
-        table.row(row.verdict.tone().class, link(row), names(name, row).into_iter().chain(figures));
+        table.row(row.verdict.tone().class, link.clone(), names(name, row).into_iter().chain(figures));
     }
     table
 }
 
 /// What became of the fans in each run.
-fn table_of_crowds<'a>(runs: impl Iterator<Item = (&'a str, &'a MatrixRow)>) -> Table {
+fn table_of_crowds(runs: &[ListedRun]) -> Table {
     let fates = [Fate::GotTickets, Fate::SoldOut, Fate::GaveUp];
     let headings = ["run", "!verdict", "etcd", "#seed", "#fans", "#got tickets", "#sold out", "#gave up"];
     let mut table = Table::new(&headings).named("many variants");
-    for (name, row) in runs {
+    for ListedRun { name, link, row } in runs {
         let counts = fates.map(|fate| row.figure(Metric::Fates(FateMetric::Cell(Demand::Fans, fate, FateColumn::Count))));
         let figures = [row.crowd.map(|crowd| f64::from(crowd.fans))]
             .into_iter()
             .chain(counts)
             .map(|figure| figure.map_or_else(|| "-".to_owned(), whole));
-        table.row(row.verdict.tone().class, link(row), names(name, row).into_iter().chain(figures));
+        table.row(row.verdict.tone().class, link.clone(), names(name, row).into_iter().chain(figures));
     }
     table
 }

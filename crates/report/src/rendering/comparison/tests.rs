@@ -1,3 +1,4 @@
+mod clues;
 mod gate;
 
 use std::fs::{self, File};
@@ -18,6 +19,8 @@ use crate::measuring::resources::{HostResources, MemberResources, ResourcesResul
 use crate::measuring::series::SecondResult;
 use crate::measuring::spool::Spool;
 use crate::measuring::windows::{FaultResult, Window};
+use crate::rendering::matrix::answer::Lead;
+use crate::rendering::matrix::choice::Choice;
 use crate::rendering::matrix::{MatrixResult, MatrixRow, VariedSetting};
 use crate::testing::with_figures;
 
@@ -55,6 +58,7 @@ impl Made {
         };
         result.load.seconds = SECONDS as f64;
         result.load.failed_share = Some(0.0);
+        result.load.operations_per_second = 100.0;
         Self { milliseconds: 5, scenario: "[load]\nbuyers = 10\n", result }
     }
 
@@ -89,7 +93,7 @@ fn compared(baseline: &[Made], candidate: &[Made], is_forced: bool) -> Result<(C
     };
     let (baseline, candidate) = (side(baseline), side(candidate));
     let comparison = compare(&baseline, &candidate, is_forced)?;
-    let page = page(&comparison, &baseline, &candidate).unwrap();
+    let page = page(&comparison, &baseline, &candidate, directory.path()).unwrap();
     Ok((comparison, page))
 }
 
@@ -270,12 +274,66 @@ fn a_run_without_its_files_is_named_with_what_to_do() {
 fn the_terminal_leads_with_what_changed_and_folds_the_rest_away() {
     let (comparison, page) = compared(&[Made::new(1)], &[Made { milliseconds: 25, ..Made::new(2) }], false).unwrap();
     let [short, verbose] = [false, true].map(|is_verbose| render(&comparison, is_verbose, Screen::plain(100)));
-    assert!(short.starts_with("Judging by a single run, `candidate` had 4.6 times the purchase p99 of `baseline`"), "{short}");
+    assert!(short.starts_with("Judging by a single run, `candidate` had 4.8 times the purchase p50 of `baseline`"), "{short}");
     assert!(short.contains("3 of 7 metrics regressed") && short.contains("purchase p50"), "{short}");
     assert!(!short.contains("shed") && short.contains("Add --verbose to list every metric"), "{short}");
     assert!(
         verbose.contains("shed_share") && page.contains("shed_share") && markdown(&comparison).contains(&crate::table::plain("shed_share"))
     );
+}
+
+#[test]
+fn the_headline_is_the_largest_confirmed_difference_unless_the_rate_has_changed() {
+    let headline = |candidate: Made| {
+        let (comparison, _) = compared(&[Made::new(1)], &[candidate], false).unwrap();
+        render(&comparison, false, Screen::plain(200)).lines().next().unwrap().to_owned()
+    };
+    let mut slow = Made { milliseconds: 25, ..Made::new(2) };
+    assert!(headline(slow.clone()).contains("4.8 times the purchase p50"));
+    slow.result.series.iter_mut().for_each(|second| second.sold /= 2);
+    assert!(headline(slow).contains("`candidate` sold 50% less than `baseline`"));
+}
+
+#[test]
+fn a_matrix_and_a_comparison_tell_the_same_runs_apart() {
+    let mut random = <rand_chacha::ChaCha8Rng as rand::SeedableRng>::seed_from_u64(1);
+    let mut decided = 0;
+    for runs in [1, 2, 3, 4, 6].repeat(8) {
+        let mut side = |first: u64, sold: f64| {
+            let run = |number| {
+                let mut made = Made::new(number);
+                made.result.load.sold = 10_000;
+                made.result.load.purchases_per_second = sold * crate::testing::noise(&mut random, 0.1);
+                Run::made(with_figures(made.result))
+            };
+            (first..first + runs).map(run).collect::<Vec<_>>()
+        };
+        let comparison = compare(&side(0, 500.0), &side(10, 400.0), false).unwrap();
+        let mut matrix = MatrixResult::new("made".to_owned(), 1, runs as u32, Vec::new());
+        for (variant, runs) in [("a", &comparison.baseline), ("b", &comparison.candidate)] {
+            runs.iter().for_each(|run| matrix.add(MatrixRow { variant: variant.to_owned(), ..run.row.clone().unwrap() }));
+        }
+        let variants = crate::deciding::matrix::variants::variants(&matrix);
+        let claimed = Choice::new(&variants, Lead::Usual).claimed;
+        assert_eq!(claimed.is_some(), comparison.metrics[0].outcome != ChangeOutcome::Inconclusive, "{comparison:?}");
+        decided += usize::from(claimed.is_some());
+    }
+    assert!((10..=35).contains(&decided), "{decided} of 40");
+}
+
+#[test]
+fn a_page_links_to_every_run_from_wherever_it_is_saved() {
+    let directory = tempfile::tempdir().unwrap();
+    let side = |number| {
+        let run = Made::new(number).write(&directory.path().join("my runs"));
+        fs::write(run.join("report.html"), "").unwrap();
+        read(&[run], &crate::testing::never_rebuilt).unwrap()
+    };
+    let (baseline, candidate) = (side(1), side(2));
+    let elsewhere = directory.path().join("pages");
+    fs::create_dir(&elsewhere).unwrap();
+    let page = page(&compare(&baseline, &candidate, false).unwrap(), &baseline, &candidate, &elsewhere).unwrap();
+    assert!([1, 2].iter().all(|number| page.contains(&format!("href=\"../my%20runs/run-{number}/report.html\""))), "{page}");
 }
 
 #[test]
@@ -302,7 +360,7 @@ fn a_lower_bound_is_never_the_better_figure() {
         let mut made = Made { milliseconds, ..Made::new(number) };
         let sample = Sample::new(Purpose::Purchase, 0, 0, milliseconds * 1_000_000, false).with_outcome(Outcome::TimedOut);
         let load = Window { name: "steady".into(), from: 0, until: SECOND, ..Window::default() };
-        made.result.latency = measure(&Spool::from_iter([sample]), &[load], Order::OfMetrics).0;
+        made.result.latency = measure(&Spool::from_iter([sample; 100]), &[load], Order::OfMetrics).0;
         made
     };
     let median = |baseline: Made, candidate: Made| {
@@ -414,10 +472,11 @@ fn a_metric_with_an_outcome_never_asks_for_more_runs() {
 }
 
 #[test]
-fn a_change_that_rests_on_too_few_seconds_needs_more_runs() {
+fn a_change_that_rests_on_too_few_operations_needs_more_runs() {
     let brief = |number, sold| {
         let mut made = Made::new(number);
         made.result.series = vec![SecondResult { sold, length_seconds: 1.0, ..SecondResult::default() }];
+        made.result.load.seconds = 1.0;
         made
     };
     let sales = compared(&[brief(1, 10)], &[brief(2, 2)], false).unwrap().0.metrics.remove(0);

@@ -6,22 +6,21 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::run_info::Profile;
 
 use super::change_text::{difference, explain_lower_bound, figures, interval};
-use super::{ChangeOutcome, ComparedRun, Comparison, Difference, MetricChange, Mismatch, Subject, gate_text};
+use super::{ChangeOutcome, ComparedRun, Comparison, Difference, MetricChange, Mismatch, Subject, clue_text, gate_text, variant};
+use crate::deciding::estimate::{REPETITIONS_MIN, Role, SPREAD_OF_RUNS, SPREAD_OF_STALLS};
 use crate::deciding::matrix::VariedSetting;
-use crate::deciding::matrix::ranking::{REPETITIONS_MIN, SPREAD_OF_RUNS};
+use crate::deciding::matrix::criteria::speed;
 use crate::deciding::matrix::variants::Variant;
 use crate::deciding::result::DEVELOPMENT_BUILD;
-use crate::numbers::{counted, percent};
+use crate::numbers::{counted, percent, precise_percent};
 use crate::rendering::document::{self, Block, Format};
-use crate::rendering::matrix::answer::disturbance;
+use crate::rendering::matrix::answer::{Lead, disturbance};
 use crate::rendering::matrix::choice::Choice;
 use crate::rendering::matrix::columns::title;
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table};
 
 /// Sides that differ in more settings than this are called the baseline and the candidate.
 const NAMING_SETTINGS_MAX: usize = 2;
-
-const STRIKING_RATIO: f64 = 2.0;
 
 /// The comparison for a terminal. Only a verbose one lists every metric and explains the method.
 pub fn render(comparison: &Comparison, is_verbose: bool, screen: Screen) -> String {
@@ -46,18 +45,22 @@ pub(super) fn sides(comparison: &Comparison) -> [Variant<'_>; 2] {
     [(0, "baseline", &comparison.baseline), (1, "candidate", &comparison.candidate)].map(|(side, id, runs)| {
         let settings = comparison.differences.iter().filter_map(|difference| setting(difference, side)).collect_vec();
         let settings = if settings.len() > NAMING_SETTINGS_MAX { Vec::new() } else { settings };
-        Variant { id, settings, runs: runs.iter().filter_map(|run| run.row.as_ref()).collect() }
+        Variant { settings, ..variant(id, runs) }
     })
 }
 
+/// The largest confirmed difference. The rate goes first, because latencies then mostly follow from it.
+fn lead(comparison: &Comparison, sides: &[Variant]) -> Lead {
+    let rate = speed(sides);
+    let changed = conclusive(comparison).filter(|change| change.is_of_load());
+    let of_whole_load = changed.filter_map(|change| Some((change.metric.parse::<Metric>().ok()?, change.size())));
+    let largest = of_whole_load.max_by(|one, other| (one.0 == rate).cmp(&(other.0 == rate)).then(one.1.total_cmp(&other.1)));
+    largest.map_or(Lead::Usual, |(metric, _)| Lead::Changed(metric))
+}
+
 pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, shows_all: bool) -> Vec<Block> {
-    let better_side = |outcome| [ChangeOutcome::Regressed, ChangeOutcome::Improved].iter().position(|known| *known == outcome);
-    // A difference this large must lead the answer even if the test cannot confirm it, and the headline then says so.
-    let is_striking = |change: &MetricChange| is_large_but_open(change) && (1.0 + change.change).ln().abs() > STRIKING_RATIO.ln();
-    let decided = comparison.metrics.iter().filter(|change| change.runs_needed.is_none() && !is_striking(change));
-    let tested = decided.filter_map(|change| Some((change.metric.parse().ok()?, better_side(change.outcome)))).collect_vec();
     let sides = sides(comparison);
-    let mut choice = Choice::new(&sides, &tested, None);
+    let mut choice = Choice::new(&sides, lead(comparison, &sides));
     let claimed = choice.claimed;
     let unconfirmed = inconclusive(comparison).find(|change| claimed.is_some() && change.of() == claimed);
     if let Some(headline) = choice.sentences.first_mut().filter(|_| unconfirmed.is_some()) {
@@ -72,26 +75,46 @@ pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, sh
         // The gate's decision replaces the answer, which ranks the sides by a metric of its own choice.
         choice.sentences.clear();
         let warnings = comparison.mismatches.iter().filter(|mismatch| mismatch.is_in_setup()).map(warning);
-        blocks = gate_text::blocks(gate, comparison, warnings.chain(disturbance(&sides)).collect(), format, screen);
+        let machine = if comparison.pairs.is_some() { shared_noise(&sides) } else { disturbance(&sides) };
+        blocks = gate_text::blocks(gate, comparison, warnings.chain(machine).collect(), format, screen);
+        blocks.extend(clue_text::blocks(comparison));
+        // The gate's table has all that the pairs have decided.
+        if comparison.pairs.is_some() && !shows_all {
+            blocks.push(Block::Notes(setup_notes(comparison, shows_all)));
+            return blocks;
+        }
+        let text = "For reference, here are the runs' own verdicts and all changes, whether or not they count for the gate.".to_owned();
+        blocks.extend([Block::Heading("All runs together"), Block::Gap, Block::Line { lead: String::new(), text }]);
+        blocks.extend(choice.blocks(format, screen));
+        blocks.push(Block::Notes(choice.notes()));
     } else {
         // The answer has one sentence for all disturbed runs, and one for all slowed runs.
         let is_in_answer = |mismatch: &Mismatch| matches!(mismatch, Mismatch::Disturbed { .. } | Mismatch::Slowed { .. });
         choice.sentences.extend(comparison.mismatches.iter().filter(|mismatch| !is_in_answer(mismatch)).map(warning));
+        blocks.extend(choice.blocks(format, screen));
+        blocks.push(Block::Notes(choice.notes()));
+        blocks.extend(clue_text::blocks(comparison));
     }
-    blocks.extend(choice.blocks(format, screen));
     let mut text = format!("From {} to {}, {}.", sides[0].label(), sides[1].label(), tally(comparison));
     let runs = comparison.baseline.iter().chain(&comparison.candidate);
     let unsound = runs.filter(|run| run.row.as_ref().is_some_and(|row| row.figures.is_empty())).map(|run| &run.directory).join(", ");
     text.extend(
         (!unsound.is_empty()).then(|| format!(" Don't rely on these changes, because they include invalid or unfinished runs: {unsound}.")),
     );
-    blocks.extend([Block::Notes(choice.notes()), Block::Heading("Changes"), Block::Gap, Block::Line { lead: String::new(), text }]);
+    blocks.extend([Block::Heading("Changes"), Block::Gap, Block::Line { lead: String::new(), text }]);
     let changes = changes(comparison, unconfirmed);
     blocks.extend((!changes.is_empty()).then_some([Block::Gap, Block::Table(changes, 0)]).into_iter().flatten());
-    let all = vec![Block::Gap, Block::Table(all_metrics(comparison), 0), Block::Notes(method(comparison))];
+    let mut all = vec![Block::Gap, Block::Table(all_metrics(comparison), 0)];
+    all.extend(clue_text::unmoved(comparison));
+    all.push(Block::Notes(method(comparison)));
     blocks.extend(shows_all.then_some(Block::Folded { summary: "All metrics", is_open: false, blocks: all }));
-    blocks.push(Block::Notes(notes(comparison, shows_all)));
+    blocks.push(Block::Notes([caveats(comparison), setup_notes(comparison, shows_all)].concat()));
     blocks
+}
+
+fn shared_noise(sides: &[Variant]) -> Option<String> {
+    let most = sides.iter().flat_map(|side| &side.runs).filter_map(|row| row.disturbed_share).reduce(f64::max)?;
+    Some(format!("Other programs took up to {} of the CPU time. That widens the intervals, but favours neither side.", percent(most)))
 }
 
 impl ChangeOutcome {
@@ -111,7 +134,7 @@ fn with_outcome(comparison: &Comparison, outcome: ChangeOutcome) -> impl Iterato
 /// What changed, regressions first. The members' resources come last, because a faster run also fills more memory and disk.
 fn conclusive(comparison: &Comparison) -> impl Iterator<Item = &MetricChange> {
     let changed = with_outcome(comparison, ChangeOutcome::Regressed).chain(with_outcome(comparison, ChangeOutcome::Improved));
-    changed.sorted_by_key(|change| matches!(change.of(), Some(Metric::Members(_))))
+    changed.sorted_by_key(|change| !change.is_of_load())
 }
 
 fn inconclusive(comparison: &Comparison) -> impl Iterator<Item = &MetricChange> {
@@ -172,41 +195,51 @@ fn tally(comparison: &Comparison) -> String {
     }
 }
 
-/// What was compared, and what to bear in mind about the changes.
-fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
+/// What to bear in mind about the changes.
+fn caveats(comparison: &Comparison) -> Vec<String> {
     let mut notes = Vec::new();
-    if conclusive(comparison).any(|change| change.more_is_better)
-        && conclusive(comparison).any(|change| matches!(change.of(), Some(Metric::Members(_))))
-    {
+    if conclusive(comparison).any(|change| change.more_is_better) && conclusive(comparison).any(|change| !change.is_of_load()) {
         notes.push("A change in memory, database size or CPU may only mean that one side got more done.".to_owned());
     }
     let is_pooled = comparison.baseline.len().max(comparison.candidate.len()) > 1;
     if is_pooled && comparison.metrics.iter().any(|change| is_large_but_open(change) && change.runs_needed.is_some()) {
-        notes.push("The changes use all runs of a side together, so they can differ from the medians.".to_owned());
+        notes.push("The changes are between the means of the runs, so they can differ from those between the medians.".to_owned());
     }
     notes.extend((comparison.smallest_change > 0.0).then(|| {
         let smallest = percent(comparison.smallest_change);
         let is_overruled = comparison.gate.as_ref().is_some_and(|gate| gate.rule.threshold < comparison.smallest_change);
         let despite = if is_overruled { ", even though the gate's threshold is lower" } else { "" };
-        let rule = "only throughput, shares and response times have a margin of error. \
-                    After allowing for it, a conclusive change must exceed";
-        format!("With fewer than {REPETITIONS_MIN} runs on a side, {rule} {smallest}{despite}.")
+        let of_tail = percent(SPREAD_OF_STALLS);
+        format!(
+            "With fewer than {REPETITIONS_MIN} runs on a side, there is no confidence interval. A change is conclusive only if the runs are \
+             more than {smallest} apart, or {of_tail} for a p95 or p99{despite}."
+        )
     }));
+    notes
+}
+
+/// What was compared.
+fn setup_notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
+    let mut notes = Vec::new();
     let runs = comparison.baseline.iter().chain(&comparison.candidate);
     let development = runs.clone().filter(|run| run.tool_profile == Some(Profile::Dev)).count();
     notes.extend((development > 0).then(|| format!("Warning: in {development} of {} runs, {DEVELOPMENT_BUILD}", runs.count())));
     notes.extend(comparison.differences.iter().map(|difference| format!("varied: {difference}")));
-    notes.extend([format!("baseline: {}", side(&comparison.baseline)), format!("candidate: {}", side(&comparison.candidate))]);
+    notes.extend(
+        [("baseline", &comparison.baseline), ("candidate", &comparison.candidate)].map(|(name, runs)| format!("{name}: {}", side(runs))),
+    );
     notes.extend((!shows_all).then(|| "Add --verbose to list every metric with its figures.".to_owned()));
     notes
 }
 
 /// How the table of all metrics was computed.
 fn method(comparison: &Comparison) -> Vec<String> {
+    let [main, other] = [Role::Main, Role::Other].map(|role| precise_percent(1.0 - role.error()));
+    let test = if comparison.pairs.is_some() { "an anytime-valid t-test of the pairs" } else { "Student's t over whole runs" };
     let method = format!(
-        "This table pools all runs of a side, so its figures can differ from the medians. The intervals allow for how much runs \
-         and their seconds differ. With {} confidence, all of them contain the true change. Shares change by percentage points (pp).",
-        percent(comparison.confidence)
+        "This table gives the means of the runs, which can differ from their medians. The intervals come from {test}. They have {main} \
+         confidence for the metrics that say which side is faster, and {other} for each of the others. Shares change by percentage \
+         points (pp)."
     );
     let bounds = comparison.metrics.iter().filter(|metric| metric.baseline_is_lower_bound || metric.candidate_is_lower_bound);
     [method].into_iter().chain(bounds.map(explain_lower_bound).unique().map(str::to_owned)).collect()
@@ -214,7 +247,10 @@ fn method(comparison: &Comparison) -> Vec<String> {
 
 fn side(runs: &[ComparedRun]) -> String {
     let Some(first) = runs.first() else { return String::new() };
-    let directories = runs.iter().map(|run| &run.directory).join(", ");
+    let directories = match runs {
+        [_, _, _, .., last] => format!("{} to {}", first.directory, last.directory),
+        few => few.iter().map(|run| &run.directory).join(", "),
+    };
     let count = counted(runs.len() as u64, "run");
     let names = [&first.scenario, &first.strategy].into_iter().dedup().join(", ");
     format!("{names}, etcd {}, {count}: {directories}", first.etcd_version)

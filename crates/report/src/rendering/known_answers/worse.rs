@@ -165,7 +165,7 @@ fn standing(metric: Metric, first: &[Row], second: &[Row]) -> (u8, bool) {
     }
     let variants = variants(&matrix);
     let ranked = variants.iter().filter(|variant| variant.is_sound()).collect_vec();
-    let rankings = rankings(&ranked, criteria(&variants, &ranked).0, &[]);
+    let rankings = rankings(&ranked, criteria(&variants, &ranked).0);
     let wins = rankings.first().is_some_and(|ranking| matches!(&ranking.leaders[..], [only] if only.variant.id == "first"));
     (matrix.exit_code(), wins)
 }

@@ -9,12 +9,13 @@ use super::columns::title;
 use super::cost_text::{circumstances, cost_to_fans};
 use super::distance_text::costs;
 use super::leader_text::{one_sided, unequal_leaders};
+use crate::deciding::estimate::Role;
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::matrix::criteria::{
     Ceiling, FANS_OVER_BOUND, UNSERVED_SHARE, WRITE_OUTAGE, criteria, has_crowd, is_about_outages, of_fans, rankings, sold_out_share,
 };
 use crate::deciding::matrix::effects::effects;
-use crate::deciding::matrix::ranking::{Ranking, Tested};
+use crate::deciding::matrix::ranking::Ranking;
 use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::LimitKind;
@@ -34,11 +35,30 @@ pub(super) struct Answer<'a> {
     pub(super) ranking: Option<Ranking<'a>>,
 }
 
-pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Option<Metric>) -> Answer<'a> {
+/// Which metric the headline is about.
+#[derive(Clone, Copy)]
+pub(crate) enum Lead {
+    /// The one that says most about this load.
+    Usual,
+    /// The user's choice.
+    Named(Metric),
+    /// The one in which a comparison has found the difference that matters most.
+    Changed(Metric),
+}
+
+pub(super) fn answer<'a>(variants: &'a [Variant<'a>], lead: Lead) -> Answer<'a> {
+    let is_named = matches!(lead, Lead::Named(_));
     let is_settled = |variant: &&Variant| variant.unsettled_because().is_none() || variants.len() == 1;
     let (ranked, unranked): (Vec<&Variant>, Vec<_>) = variants.iter().filter(|variant| variant.is_sound()).partition(is_settled);
-    let (metrics, ceiling) = named.map_or_else(|| criteria(variants, &ranked), |metric| (vec![metric], None));
-    let rankings = rankings(&ranked, metrics, tested);
+    let (metrics, ceiling) = match lead {
+        Lead::Usual => criteria(variants, &ranked),
+        Lead::Named(metric) => (vec![metric], None),
+        Lead::Changed(metric) => {
+            let (usual, ceiling) = criteria(variants, &ranked);
+            ([metric].into_iter().chain(usual).collect(), ceiling)
+        }
+    };
+    let rankings = rankings(&ranked, metrics);
     let has_excluded = variants.iter().any(|variant| variant.worst_run().is_some_and(|row| !row.is_correct()));
     let passed = variants.iter().filter(|variant| variant.worst_run().is_some_and(MatrixRow::is_correct));
     let mut sentences = Vec::new();
@@ -47,15 +67,15 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Op
         [] if variants.len() == 1 => sentences.push("At least one run was invalid, did not finish or did not pass the checks.".to_owned()),
         [] => sentences.push("No variant can be ranked.".to_owned()),
         // A sale that sells out is a test of correctness more than of speed.
-        _ if has_excluded && named.is_none() && sold_out_share(&ranked) > SOLD_OUT_SHARE => {
+        _ if has_excluded && !is_named && sold_out_share(&ranked) > SOLD_OUT_SHARE => {
             sentences.push(format!("Only {} passed the checks.", list(passed.map(Variant::name), "and")));
         }
         _ if rankings.is_empty() => sentences.push("The runs have no figure by which the variants can be ranked.".to_owned()),
-        _ if named.is_none() => sentences.extend(cost_to_fans(variants)),
+        _ if !is_named => sentences.extend(cost_to_fans(variants)),
         _ => {}
     }
     // The fans' waits also depend on their timeouts, so the outage is given as etcd's part of the cost.
-    let leads_with_waits = named.is_none() && rankings.first().is_some_and(|first| first.metric == FANS_OVER_BOUND);
+    let leads_with_waits = !is_named && rankings.first().is_some_and(|first| first.metric == FANS_OVER_BOUND);
     let adds_outage = leads_with_waits && ranked.len() > 1 && is_about_outages(variants, &ranked);
     let among = match (has_excluded, unranked.is_empty()) {
         (_, false) => " among the ranked variants",
@@ -64,7 +84,7 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Op
     };
     let by_setting =
         rankings.first().filter(|_| ranked.len() > 1).map(|first| (effects(variants, &ranked, &unranked, first.metric), first.metric));
-    let (distance, costs) = rankings.first().and_then(|first| costs(variants, &ranked, first.metric, tested)).unzip();
+    let (distance, costs) = rankings.first().and_then(|first| costs(variants, &ranked, first.metric)).unzip();
     sentences.extend(costs.into_iter().flatten());
     // With several settings, the best of all variants would hide that the winner may depend on the load.
     if let Some((of_settings, metric)) = by_setting.filter(|(effects, _)| !effects.is_empty()) {
@@ -87,7 +107,7 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested, named: Op
         }
         sentences.extend(rankings.iter().zip([among, " among these"]).map(|(ranking, among)| ranking.sentence(among)));
         if adds_outage && rankings.iter().all(|ranking| ranking.metric != WRITE_OUTAGE) {
-            sentences.extend(Ranking::of(&ranked, WRITE_OUTAGE, tested).map(|ranking| ranking.sentence(among)));
+            sentences.extend(Ranking::of(&ranked, WRITE_OUTAGE, Role::Main).map(|ranking| ranking.sentence(among)));
         }
     }
     sentences.extend(ceiling.map(explain));

@@ -5,10 +5,9 @@ use ticketcd_base::settings::fate::FateMetric;
 use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_base::terminal::Screen;
 
-use super::answer::{Answer, answer};
+use super::answer::{Answer, Lead, answer};
 use super::columns::{FSYNC, metrics, needs_steady_state};
 use super::{cost_text, link};
-use crate::deciding::matrix::ranking::Tested;
 use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::RunVerdict;
@@ -47,9 +46,8 @@ enum Column {
 }
 
 impl<'a> Choice<'a> {
-    /// The variants are ranked by the `named` metric, if the user has chosen one.
-    pub(crate) fn new(variants: &'a [Variant<'a>], tested: &Tested, named: Option<Metric>) -> Self {
-        let Answer { sentences, tone, ranking } = answer(variants, tested, named);
+    pub(crate) fn new(variants: &'a [Variant<'a>], lead: Lead) -> Self {
+        let Answer { sentences, tone, ranking } = answer(variants, lead);
         let ranked =
             ranking.iter().flat_map(|ranking| ranking.leaders.iter().chain(&ranking.beaten)).map(|entry| entry.variant.id).collect();
         let claimed = ranking.as_ref().filter(|ranking| !ranking.beaten.is_empty()).map(|ranking| ranking.metric);
@@ -198,9 +196,9 @@ impl Column {
 
 /// A sentence for each objective, with the number of runs that met it.
 fn objectives(variants: &[Variant]) -> Vec<String> {
-    let name = |ObjectiveResult { metric, phase, below, above, .. }: &ObjectiveResult| {
-        let bound = below.iter().map(|bound| format!("below {bound}")).chain(above.iter().map(|bound| format!("above {bound}"))).join(" ");
-        if phase.is_steady() { format!("`{metric} {bound}`") } else { format!("`{metric} {bound}` ({phase})") }
+    let name = |objective: &ObjectiveResult| {
+        let demand = objective.demand();
+        if objective.phase.is_steady() { format!("`{demand}`") } else { format!("`{demand}` ({})", objective.phase) }
     };
     let all = || all_runs(variants).flat_map(|row| &row.objectives);
     let sentence = |named: String| {

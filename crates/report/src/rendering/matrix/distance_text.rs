@@ -6,9 +6,10 @@ use ticketcd_base::settings::units::Span;
 
 use super::columns::title;
 use super::ranking_text::qualified;
+use crate::deciding::estimate::Role;
 use crate::deciding::matrix::VariedSetting;
 use crate::deciding::matrix::effects::Factor;
-use crate::deciding::matrix::ranking::{Ranking, Tested};
+use crate::deciding::matrix::ranking::Ranking;
 use crate::deciding::matrix::variants::Variant;
 use crate::measuring::figure::Figure;
 use crate::numbers::{list, milliseconds, precise_percent};
@@ -27,7 +28,7 @@ pub(super) fn round_trip_ms(VariedSetting { key, value }: &VariedSetting) -> Opt
 
 /// The factor that varies the distance, and a sentence for each combination of the other settings. None if there is no such factor, or
 /// no two of its values can be ranked.
-pub(super) fn costs(variants: &[Variant], ranked: &[&Variant], metric: Metric, tested: &Tested) -> Option<(Factor, Vec<String>)> {
+pub(super) fn costs(variants: &[Variant], ranked: &[&Variant], metric: Metric) -> Option<(Factor, Vec<String>)> {
     let mut others = Factor::all(variants);
     let distance = |factor: &Factor, variant: &Variant| factor.of(variant).first().and_then(|setting| round_trip_ms(setting));
     let factor = others.remove(others.iter().position(|factor| variants.iter().all(|variant| distance(factor, variant).is_some()))?);
@@ -36,13 +37,11 @@ pub(super) fn costs(variants: &[Variant], ranked: &[&Variant], metric: Metric, t
     let sentence = |name: String| {
         let rivals =
             ranked.iter().filter(|variant| belongs(variant, &name)).filter_map(|variant| Some((*variant, distance(&factor, variant)?)));
-        let rivals = rivals.enumerate().sorted_by(|(_, one), (_, other)| one.1.total_cmp(&other.1)).collect_vec();
-        let (&(base_position, (base, base_ms)), farther) = rivals.split_first().filter(|(_, farther)| !farther.is_empty())?;
+        let rivals = rivals.sorted_by(|one, other| one.1.total_cmp(&other.1)).collect_vec();
+        let (&(base, base_ms), farther) = rivals.split_first().filter(|(_, farther)| !farther.is_empty())?;
         let (mut clauses, mut few_runs) = (Vec::new(), None);
-        for &(position, (variant, far_ms)) in farther {
-            // What `compare` has tested refers to the order in which the user listed the sides.
-            let pair = if base_position < position { [base, variant] } else { [variant, base] };
-            let ranking = Ranking::of(&pair, metric, tested)?;
+        for &(variant, far_ms) in farther {
+            let ranking = Ranking::of(&[base, variant], metric, Role::Main)?;
             let doubt = if ranking.beaten.is_empty() { ", not confirmed" } else { "" };
             let [near, far] = [base.median(metric)?, variant.median(metric)?];
             clauses.push(format!("{} at {} ({}{doubt})", change(&near, &far), milliseconds(far_ms), far.with_unit()));

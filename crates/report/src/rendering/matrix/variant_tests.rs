@@ -236,7 +236,7 @@ fn the_flaws_of_a_winner_are_part_of_the_answer() {
     matrix.variants[1].is_unsafe = true;
     matrix.variants[1].strategy_settings = vec!["attempts=3".to_owned()];
     matrix.add(MatrixRow { strategy: "batched".into(), ..matrix.rows[4].clone() });
-    assert!(Choice::new(&variants(&matrix), &[], None).tone == crate::table::DOUBTFUL);
+    assert!(Choice::new(&variants(&matrix), Lead::Usual).tone == crate::table::DOUBTFUL);
     matrix.rows.iter_mut().for_each(|row| row.figures.extend([("failed_share".to_owned(), 0.3)]));
     matrix.rows[0].has_missed_deletions = true;
     assert_says(

@@ -24,7 +24,7 @@ fn gate_of(baseline: &[PathBuf], candidate: &[PathBuf], metrics: &[&str], is_for
     assert!(summary.starts_with(beginning) && json["gate"]["outcome"] == outcome && codes.contains(&exit_code), "{json}");
     assert_eq!(render(&comparison, false, Screen::plain(60)).lines().next(), Some(summary.as_str()));
     assert!(markdown(&comparison).starts_with(&format!("### {beginning}")));
-    assert!(page(&comparison, &baseline, &candidate).unwrap().contains(&format!("<p class=\"headline\">{beginning}")));
+    assert!(page(&comparison, &baseline, &candidate, Path::new(".")).unwrap().contains(&format!("<p class=\"headline\">{beginning}")));
     let text = markdown(&comparison);
     assert_eq!(text.contains("threshold is lower"), comparison.smallest_change > rule.threshold, "{text}");
     if comparison.candidate.iter().any(|run| run.verdict == RunVerdict::Invalid) {
@@ -35,13 +35,7 @@ fn gate_of(baseline: &[PathBuf], candidate: &[PathBuf], metrics: &[&str], is_for
 
 fn gated(baseline: &[Made], candidate: &[Made], metrics: &[&str], is_forced: bool) -> (u8, String) {
     let directory = tempfile::tempdir().unwrap();
-    // Five seconds are enough for an interval, and keep the bootstrap quick.
-    let write = |mut run: Made| {
-        run.result.series.truncate(5);
-        run.result.load.seconds = 5.0;
-        run.write(directory.path())
-    };
-    let side = |runs: &[Made]| runs.iter().cloned().map(write).collect::<Vec<_>>();
+    let side = |runs: &[Made]| runs.iter().map(|run| run.write(directory.path())).collect::<Vec<_>>();
     gate_of(&side(baseline), &side(candidate), metrics, is_forced)
 }
 
@@ -148,7 +142,8 @@ fn only_the_named_metrics_count_and_each_must_be_measured() {
     expect(gated(&small, &large, &[P99, "purchase.sold.response.p99"], false), 0, P99);
     expect(gated(&small[..1], &[Made::new(7)], &[P99, "members.memory_max"], false), 2, "a candidate run did not measure members");
     expect(gated(&[Made::new(7)], &small[..1], &[P99, "members.memory_max"], false), 2, "a baseline run did not measure members");
-    expect(gated(&small[..1], &large[..1], &["purchase.response.max"], false), 2, "cannot be compared by purchase.response.max");
+    expect(gated(&small[..1], &large[..1], &["purchase.response.max"], false), 0, "purchase.response.max");
+    expect(gated(&small[..1], &large[..1], &["purchase.response.max during fault 1"], false), 2, "cannot be compared by purchase");
 }
 
 #[test]
