@@ -240,7 +240,7 @@ mod tests {
     fn inject(milestones: &mut Milestones, fault: u32, kind: FaultKind, member: u8) -> Vec<String> {
         let member = MemberIndex(member);
         let target = FaultTarget::Members(TargetRole::Any);
-        stage(milestones, fault, 0, FaultStage::Planned { kind, target, due: 0, survivable: true, miss: None });
+        stage(milestones, fault, 0, FaultStage::Planned { kind, target, due: 0, survivable: true, miss: None, by_hand: None });
         let result = ActionResult::Succeeded(ActionOutcome::Done);
         let action = FaultAction::Process(ProcessAction { member, pid: Some(77), operation: ProcessOperation::Kill, result, etcd: None });
         let leader = Some(Leadership { member: MemberIndex(0), term: 2 });

@@ -274,15 +274,15 @@ macro_rules! recorded {
         }
     };
     (enum $name:ident { $($number:literal => $variant:ident $(($value:ident))? $({
-        $($field:ident),* $(; $optional:ident)? $(+ $added:ident)?
+        $($field:ident),* $(; $($optional:ident),+)? $(+ $added:ident)?
     })?),+ $(,)? }) => {
         impl $crate::coding::Recorded for $name {
             fn encode(&self, output: &mut $crate::coding::Output) {
                 output.head($crate::coding::ARRAY, 2);
                 match self {
-                    $(Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })? => {
+                    $(Self::$variant $(($value))? $({ $($field,)* $($($optional,)+)? $($added,)? })? => {
                         output.head($crate::coding::UNSIGNED, $number);
-                        $crate::coding::encode_fields!(output: $($value)? $($($field),* $(; $optional)? $(+ $added)?)?);
+                        $crate::coding::encode_fields!(output: $($value)? $($($field),* $(; $($optional),+)? $(+ $added)?)?);
                     })+
                 }
             }
@@ -294,8 +294,8 @@ macro_rules! recorded {
                 }
                 match input.head($crate::coding::UNSIGNED)? {
                     $($number => {
-                        $crate::coding::decode_fields!(input: $($value)? $($($field),* $(; $optional)? $(+ $added)?)?);
-                        Some(Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })?)
+                        $crate::coding::decode_fields!(input: $($value)? $($($field),* $(; $($optional),+)? $(+ $added)?)?);
+                        Some(Self::$variant $(($value))? $({ $($field,)* $($($optional,)+)? $($added,)? })?)
                     })+
                     _ => None,
                 }
@@ -303,8 +303,8 @@ macro_rules! recorded {
 
             fn visit(&mut self, _: &str, visitor: &mut dyn $crate::coding::Visitor) {
                 match self {
-                    $(Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })? => {
-                        $crate::coding::visit_fields!(visitor: $($value)? $($($field)* $($optional)? $($added)?)?);
+                    $(Self::$variant $(($value))? $({ $($field,)* $($($optional,)+)? $($added,)? })? => {
+                        $crate::coding::visit_fields!(visitor: $($value)? $($($field)* $($($optional)+)? $($added)?)?);
                     })+
                 }
             }

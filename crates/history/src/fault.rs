@@ -35,6 +35,9 @@ pub enum FaultStage {
         /// Whether the run may pass without its effect. Earlier versions recorded this only in the assessment.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         miss: Option<Miss>,
+        /// If somebody injected it by hand, its settings as JSON, in the form of `inject` in a scenario. The run's scenario lacks them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        by_hand: Option<String>,
     },
     /// It was not injected: the run is invalid unless it was interrupted.
     NotInjected(NotInjected),
@@ -51,8 +54,8 @@ pub enum FaultStage {
 }
 
 recorded!(enum FaultStage {
-    0 => Planned { kind, target, due, survivable; miss }, 1 => NotInjected(value), 2 => Injected { members, actions; leader },
-    3 => Effect(value),
+    0 => Planned { kind, target, due, survivable; miss, by_hand }, 1 => NotInjected(value),
+    2 => Injected { members, actions; leader }, 3 => Effect(value),
     4 => Healed { actions, recovered_after }, 5 => NotRecovered { actions, reason }, 6 => Assessed(value),
 });
 

@@ -231,7 +231,7 @@ mod tests {
         let mut load = Load::new().with_rejected_puts(1, NO_SPACE);
         assert!(load.reasons()[0].contains("recover_nospace"));
         let target = FaultTarget::Members(TargetRole::All);
-        let stage = FaultStage::Planned { kind: FaultKind::RecoverNospace, target, due: 0, survivable: true, miss: None };
+        let stage = FaultStage::Planned { kind: FaultKind::RecoverNospace, target, due: 0, survivable: true, miss: None, by_hand: None };
         load.statistics.observe(&Event::Fault(FaultEvent { fault: 0, at: load.now, stage }));
         assert_eq!(load.with_rejected_puts(50, NO_SPACE).reasons(), [""; 0]);
     }

@@ -200,6 +200,7 @@ mod tests {
             due: 0,
             survivable: true,
             miss: None,
+            by_hand: None,
         };
         let events = [
             fault(2, 0, slow),

@@ -157,7 +157,7 @@ impl Etcd {
         let mut record = |fault, stage| self.record(|at| Event::Fault(FaultEvent { fault, at, stage }));
         for fault in 0..faults {
             let target = FaultTarget::Members(TargetRole::Any);
-            record(fault, FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true, miss: None });
+            record(fault, FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true, miss: None, by_hand: None });
             record(fault, FaultStage::Injected { members: Vec::new(), actions: Vec::new(), leader: None });
         }
         record(0, FaultStage::Effect(effect));

@@ -167,7 +167,7 @@ impl Simulation {
         let fault = self.faults;
         self.faults += 1;
         let target = FaultTarget::Members(TargetRole::Member(member));
-        self.fault(fault, FaultStage::Planned { kind: kind.into(), target, due: 0, survivable: true, miss: None });
+        self.fault(fault, FaultStage::Planned { kind: kind.into(), target, due: 0, survivable: true, miss: None, by_hand: None });
         let is_killed = kind == "kill";
         let actions = is_killed.then(|| self.etcd.action(member, ProcessOperation::Kill)).into_iter().collect();
         self.fault(fault, FaultStage::Injected { members: vec![member], actions, leader: None });

@@ -149,6 +149,15 @@ impl Ready<'_> {
     }
 }
 
+/// Who wants a fault.
+#[derive(Clone, Copy)]
+enum Origin {
+    /// The plan has it, or a fault of the plan repeats itself.
+    Plan(Miss),
+    /// Somebody asked for it while the load ran.
+    Hand,
+}
+
 /// A fault that was added to the plan while the load ran.
 struct Added {
     fault: u32,
@@ -244,7 +253,7 @@ impl Injector {
         let timetable_over = CancellationToken::new();
         let timetable = plan.faults.len().saturating_sub(plan.accompanying + plan.late);
         for (fault, planned) in (0..).zip(&plan.faults[..timetable]) {
-            self.record_planned(fault, &planned.inject, planned.due, planned.miss).await;
+            self.record_planned(fault, &planned.inject, planned.due, Origin::Plan(planned.miss)).await;
         }
         let outcomes: Vec<_> = (0..timetable).map(|_| watch::Sender::new(false)).collect();
         let first_added = u32::try_from(plan.faults.len()).unwrap_or(u32::MAX);
@@ -296,7 +305,7 @@ impl Injector {
             };
             // A fault that is rejected is reported to the caller, and does not count as a fault of the run.
             let turn = self.executor.turns.queue(inject.interference());
-            let added = self.add(&inject, &turn, first, self.sink.now(), Miss::Forbidden).await;
+            let added = self.add(&inject, &turn, first, self.sink.now(), Origin::Hand).await;
             // Who asked may have gone.
             let _ = response.send(added.as_ref().map(|added| added.fault).map_err(Rejection::clone));
             let Ok(Added { fault, target, reservation }) = added else { continue };
@@ -323,7 +332,7 @@ impl Injector {
     /// Adds a repetition to the plan as soon as no other fault is in its way, unless the load ends first.
     async fn add_in_turn(&self, inject: &Inject, turn: &Turn, first: u32, arose: Option<Nanos>) -> Option<Added> {
         loop {
-            match self.add(inject, turn, first, arose.unwrap_or_else(|| self.sink.now()), Miss::Allowed).await {
+            match self.add(inject, turn, first, arose.unwrap_or_else(|| self.sink.now()), Origin::Plan(Miss::Allowed)).await {
                 Err(Rejection::OtherFault) => tokio::time::sleep(LOOK_INTERVAL).await,
                 added => return added.ok(),
             }
@@ -334,7 +343,7 @@ impl Injector {
     }
 
     /// Adds a fault to the plan under the next free number from `first` on, if it can be injected now.
-    async fn add(&self, inject: &Inject, turn: &Turn, first: u32, due: Nanos, miss: Miss) -> Result<Added, Rejection> {
+    async fn add(&self, inject: &Inject, turn: &Turn, first: u32, due: Nanos, origin: Origin) -> Result<Added, Rejection> {
         let (fault, target) = {
             let mut added = self.added.lock();
             let fault = first + *added;
@@ -356,7 +365,7 @@ impl Injector {
             }
             Rejection::QuorumAtRisk(risk)
         })?;
-        self.record_planned(fault, inject, Duration::from_nanos(due.saturating_sub(self.measurement_began)), miss).await;
+        self.record_planned(fault, inject, Duration::from_nanos(due.saturating_sub(self.measurement_began)), origin).await;
         Ok(Added { fault, target, reservation })
     }
 
@@ -431,7 +440,7 @@ impl Injector {
                 () = self.ends.load_over.cancelled() => break,
                 () = tokio::time::sleep_until(self.moment(planned)) => {}
             }
-            self.record_planned(fault, &planned.inject, planned.due, planned.miss).await;
+            self.record_planned(fault, &planned.inject, planned.due, Origin::Plan(planned.miss)).await;
             let (injector, planned) = (Arc::clone(self), planned.clone());
             faults.spawn(async move { drop(injector.execute(fault, &planned, None, &CancellationToken::new()).await) });
             while let Some(ended) = faults.try_join_next() {
@@ -441,13 +450,17 @@ impl Injector {
         await_all(&mut faults, &self.sink).await;
     }
 
-    async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration, miss: Miss) {
+    async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration, origin: Origin) {
         let survivable = inject.survivable(&self.executor.testbed.capabilities());
         let target = match (inject.aim(), &self.executor.instances) {
             (Aim::Instances(role), Some(instances)) => instances.target(role),
             (aim, _) => aim.recorded(),
         };
-        let stage = FaultStage::Planned { kind: inject.kind(), target, due: nanos(due), survivable, miss: Some(miss) };
+        let (miss, by_hand) = match origin {
+            Origin::Plan(miss) => (miss, None),
+            Origin::Hand => (Miss::Forbidden, serde_json::to_string(inject).ok()),
+        };
+        let stage = FaultStage::Planned { kind: inject.kind(), target, due: nanos(due), survivable, miss: Some(miss), by_hand };
         self.record(fault, self.sink.now(), stage).await;
     }
 

@@ -36,7 +36,14 @@ impl History {
         history.start(M1).start(M2);
         // One planned step is enough to switch the rule on.
         let target = FaultTarget::Survivor(TargetRole::Any);
-        history.fault(FaultStage::Planned { kind: "force_new_cluster".into(), target, due: 0, survivable: true, miss: None });
+        history.fault(FaultStage::Planned {
+            kind: "force_new_cluster".into(),
+            target,
+            due: 0,
+            survivable: true,
+            miss: None,
+            by_hand: None,
+        });
         history
     }
 

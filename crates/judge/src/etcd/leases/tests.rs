@@ -63,6 +63,7 @@ fn a_renewal_binds_the_next_leader_unless_a_deposed_one_may_have_acknowledged_it
                 due: 0,
                 survivable: true,
                 miss: None,
+                by_hand: None,
             },
             FaultStage::Injected { members: vec![MemberIndex(0)], actions: Vec::new(), leader: None },
         ];

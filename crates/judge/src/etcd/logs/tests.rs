@@ -274,6 +274,7 @@ fn an_alarm_of_corrupt_data_is_reported_once() {
                     due: 0,
                     survivable: true,
                     miss: None,
+                    by_hand: None,
                 },
             ),
             (1, FaultStage::Injected { members: vec![MemberIndex(1)], actions, leader: None }),

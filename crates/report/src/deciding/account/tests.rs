@@ -68,6 +68,7 @@ fn history(faults: &[Fault], mut events: Vec<Event>) -> Vec<Event> {
                     due: from,
                     survivable: true,
                     miss: None,
+                    by_hand: None,
                 },
             ),
             (from, FaultStage::Injected { members: vec![fault.member], actions: vec![fault.action], leader }),
@@ -125,6 +126,7 @@ fn a_fault_that_waited_for_others_until_the_load_ended_is_excused_only_if_it_may
                 due: 0,
                 survivable: true,
                 miss: None,
+                by_hand: None,
             },
             FaultStage::Assessed(Assessment { from: end, until: end, had_effect: false, miss }),
             FaultStage::NotInjected(ticketcd_history::fault::NotInjected::LoadOver),
@@ -148,7 +150,7 @@ fn a_fault_after_the_sale_needs_an_excuse_of_its_own() {
     ] {
         let target = FaultTarget::Members(TargetRole::Any);
         let stages = [
-            FaultStage::Planned { kind: "fault".into(), target, due: 60_000 * MS, survivable: true, miss: Some(late) },
+            FaultStage::Planned { kind: "fault".into(), target, due: 60_000 * MS, survivable: true, miss: Some(late), by_hand: None },
             FaultStage::NotInjected(ticketcd_history::fault::NotInjected::LoadOver),
         ];
         let never_due = stages.map(|stage| Event::Fault(FaultEvent { fault: 1, at: 10_000 * MS, stage }));

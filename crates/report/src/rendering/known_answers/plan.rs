@@ -350,7 +350,7 @@ impl Writer<'_> {
             // Half of the faults on followers are partitions, in which clients can hang although the cluster is up.
             if member % self.plan.members != 0 && length % 2 == 1 {
                 let target = FaultTarget::Isolate(TargetRole::Minority);
-                let stage = FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true, miss: None };
+                let stage = FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true, miss: None, by_hand: None };
                 self.push(0, Event::Fault(FaultEvent { fault, at: 0, stage }));
             }
             let leader = Some(Leadership { member: MemberIndex(0), term: self.plan.term(from) });

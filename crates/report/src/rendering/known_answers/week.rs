@@ -36,7 +36,7 @@ fn put(history: &mut History, round: u64, sent: Nanos, took: Nanos, responded: b
 fn fault(history: &mut History, round: u64, from: Nanos) {
     let (kind, target) = (["kill", "pause"][round as usize % 2].into(), FaultTarget::Members(TargetRole::Any));
     let stages = [
-        (from, FaultStage::Planned { kind, target, due: from, survivable: true, miss: None }),
+        (from, FaultStage::Planned { kind, target, due: from, survivable: true, miss: None, by_hand: None }),
         (from, FaultStage::Injected { members: vec![MemberIndex(0)], actions: Vec::new(), leader: None }),
         (from + 10 * SECOND, FaultStage::Healed { actions: Vec::new(), recovered_after: if round == WORST { 9 } else { 1 } * SECOND }),
     ];
