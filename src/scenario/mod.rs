@@ -11,6 +11,7 @@ mod program;
 pub mod types;
 
 mod abort_if;
+mod added_fault;
 mod advice;
 mod available;
 mod budget;

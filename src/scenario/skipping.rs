@@ -82,7 +82,7 @@ impl Scenario {
     }
 
     /// `renumber` returns the new number of a fault, or the reason why the fault is gone.
-    fn renumber_objectives(&mut self, renumber: impl Fn(usize) -> Result<usize, String>) {
+    pub(super) fn renumber_objectives(&mut self, renumber: impl Fn(usize) -> Result<usize, String>) {
         self.objectives.retain_mut(|objective| {
             let Period::Fault(when, number) = objective.phase else { return true };
             let renumbered = renumber(number);

@@ -24,6 +24,7 @@ use ticketcd_testbed::testbed::{Backend, Cluster};
 use toml::Value;
 
 use super::Scenario;
+use super::types::ScheduledFault;
 use super::validate::validate;
 
 static SCHEMA: LazyLock<SchemaNode> = LazyLock::new(super::schema);
@@ -145,6 +146,11 @@ impl Scenario {
     /// Replaces the cluster with one whose times are those of [`Self::scaled`], and turns them back into the times as written.
     pub fn set_scaled_cluster(&mut self, cluster: Cluster) {
         self.cluster = Self { cluster, ..self.clone() }.multiplied(Factor(self.time_factor().0.recip())).cluster;
+    }
+
+    /// Faults with real times, as this scenario has to write them.
+    pub(super) fn as_written(&self, faults: Vec<ScheduledFault>) -> Vec<ScheduledFault> {
+        Self { faults, ..Self::new(&self.name) }.multiplied(Factor(self.time_factor().0.recip())).faults
     }
 
     fn multiplied(&self, factor: Factor) -> Self {

@@ -4,6 +4,7 @@
 //! none of them, apart from the parsed catalogue in `inputs/`. [`Restorer`] finds the files again to repeat the run, and also uses the
 //! scripts and snapshots that earlier builds saved. No verdict depends on these files, and the oldest runs don't have them.
 
+mod by_hand;
 mod consent;
 mod error;
 mod find_etcd;
@@ -22,6 +23,7 @@ use ticketcd_history::blob::to_hex;
 use ticketcd_history::integrity;
 use ticketcd_history::run_file::{self, RUN_INFO_BYTES_MAX, RunFileError, SCENARIO_BYTES_MAX};
 
+pub use by_hand::describe_hand_faults;
 pub use error::InputError;
 pub(super) use gather::{Gathered, adopt, missing_script};
 pub use restore::Restorer;

@@ -25,7 +25,7 @@ use ticketcd_testbed::testbed::{Backend, PerMember};
 
 use super::find_etcd::{self, Choice};
 use super::references::{self, Role};
-use super::{COPY_BYTES_MAX, EtcdInput, FileInput, InputError, Inputs, consent, read_scenario, sha256_of};
+use super::{COPY_BYTES_MAX, EtcdInput, FileInput, InputError, Inputs, by_hand, consent, read_scenario, sha256_of};
 use crate::scenario::{self, Scenario, fingerprint};
 
 /// Prepares one or more recorded runs for being repeated. All of its methods block.
@@ -75,6 +75,8 @@ impl Restorer {
         let mut scenario = scenario::parse_recorded(&path.display().to_string(), &String::from_utf8_lossy(&decoded))?;
         let is_own = inputs.is_own(&bytes);
         let run = Recording { directory, inputs, is_own };
+        let is_edited = to_hex(&Sha256::digest(&bytes)) != info.scenario_sha256;
+        self.add_hand_faults(&run, info.seed, is_edited, &mut scenario);
         // Snapshots are kept apart because they need no consent. Otherwise a saved snapshot could be run as a script with the same name.
         let key = |role, named: &str| (role == Role::Snapshot, named.to_owned());
         let mut moved = BTreeMap::new();
@@ -104,6 +106,26 @@ impl Restorer {
         Ok(scenario.with_listing(listing))
     }
 
+    /// Schedules the faults that were injected by hand, and notes for each whether that was possible.
+    fn add_hand_faults(&mut self, run: &Recording<'_>, seed: u64, is_edited: bool, scenario: &mut Scenario) {
+        let planned = if is_edited { None } else { Some(scenario.scaled().fault_plan(seed).faults.len()) };
+        let faults = match by_hand::read(run.directory, planned) {
+            Ok(faults) => faults,
+            Err(error) => return self.notes.push(format!("if any faults were injected by hand, they are not replayed: {error}")),
+        };
+        for fault in faults {
+            if let Err(error) = fault.add_to(scenario, seed) {
+                self.notes.push(format!("{fault} was injected by hand and is not replayed, because {error}"));
+                continue;
+            }
+            self.notes.push(format!("replaying a fault that was injected by hand: {fault}"));
+            // The signature covers only the scenario. For someone else's run, the user is shown all faults in any case.
+            if run.is_own && scenario.cluster.exists() {
+                self.actions.push(format!("inject a fault into the existing cluster that was injected by hand: {fault}"));
+            }
+        }
+    }
+
     /// The catalogue is part of the experiment, like the scenario, so it always comes from the run directory. It needs no consent.
     fn saved_catalogue(&mut self, run: &Recording<'_>, named: &Path, names: &ColumnNames) -> Result<Arc<Listing>, InputError> {
         let recorded = run.inputs.files.iter().find(|file| Path::new(&file.named) == named);
@@ -127,7 +149,7 @@ impl Restorer {
     }
 
     /// Copies the saved files into place and installs the etcd that is missing. Returns a sentence for each input that differs from the
-    /// recorded one.
+    /// recorded one, and for each fault that was injected by hand.
     ///
     /// # Errors
     /// When a saved file was changed or cannot be copied, or an etcd is not available.
