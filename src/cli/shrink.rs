@@ -10,17 +10,16 @@ use clap::ValueHint;
 use ticketcd_base::printable;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::note;
-use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::known_bugs::KnownBug;
-use ticketcd_report::Stored;
 use ticketcd_report::numbers::counted;
 use tokio_util::sync::CancellationToken;
 
 use super::hunt::{JOBS_MAX, default_jobs};
 use super::recorded::{self, Consent};
 use super::{Exit, Failure, cannot_write, interruptible, print};
-use crate::hunt::record::{Found, findings};
-use crate::hunt::shrink::{RUNS, Shrinking, Tried};
+use crate::hunt::record::Found;
+use crate::hunt::shrink::{Shrinking, Tried};
+use crate::hunt::violation::violations;
 use crate::scenario::Scenario;
 
 /// The default total time.
@@ -31,7 +30,7 @@ pub(super) struct Args {
     /// Directory of a run that found a violation
     #[arg(value_hint = ValueHint::DirPath)]
     run_dir: PathBuf,
-    /// The anomaly to preserve, such as stale_read [default: the most frequent one]
+    /// The anomaly to preserve, such as stale_read [default: the one in the run's headline]
     #[arg(long, value_name = "KIND")]
     anomaly: Option<String>,
     /// Stop trying smaller scenarios after this time
@@ -55,7 +54,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     })
 }
 
-/// Shortens the scenario of a run as far as it shows its most frequent violation, which comes back soonest, or the one of this kind.
+/// Shortens the scenario of a run as far as it shows the violation of its headline, or the one of this kind.
 /// `None` when no run showed it again.
 pub(super) async fn shorten(
     directory: &Path,
@@ -65,30 +64,28 @@ pub(super) async fn shorten(
     consent: Consent,
     interrupted: &CancellationToken,
 ) -> Result<Option<Tried>, Failure> {
-    let (until, name) = (Instant::now() + time.0, directory.display().to_string());
-    let refused = |reason: String| Failure::Usage(format!("cannot shrink {name}: {reason}"));
-    let info = RunDir::new(directory).read_info().map_err(|error| refused(error.to_string()))?;
+    let until = Instant::now() + time.0;
+    let info = recorded::info("shrink", directory, None)?;
     let seed = info.seed;
-    let unreadable = |error| refused(format!("{error}; `ticketcd report` writes it again"));
-    let result = Stored::read(directory, &super::check::rebuild).map_err(unreadable)?.into_result();
+    let result = recorded::result("shrink", directory)?;
     let scenario = recorded::scenario(directory, info, None, consent).await?;
-    let fitting = findings(&result, &scenario).into_iter().filter(|found| !found.is_waived && kind.is_none_or(|kind| kind == found.kind));
-    let wanted = fitting.max_by_key(|found| found.count).ok_or_else(|| match kind {
-        Some(kind) => refused(format!("the run has no violation of the kind {kind}")),
-        None => refused("the run has no violation to shrink".to_owned()),
+    let wanted = violations(&result, &scenario).into_iter().find(|found| kind.is_none_or(|kind| kind == found.kind));
+    let wanted = wanted.ok_or_else(|| match kind {
+        Some(kind) => recorded::refusal("shrink", directory, format_args!("the run has no violation of the kind {kind}")),
+        None => recorded::refusal("shrink", directory, "the run has no violation to shrink"),
     })?;
-    let what = name_of(&wanted);
+    let what = wanted.name();
     let stem = format!("shrunk-{}", wanted.kind);
     let runs = tempfile::TempDir::with_prefix_in("shrinking-", directory).map_err(cannot_write(directory))?;
     let shrinking = Shrinking { wanted, seed, jobs, directory: runs.path().to_owned(), until, interrupted: interrupted.clone() };
 
-    note(format_args!("repeating {} for {what}", printable::text(&name)));
+    note(format_args!("repeating {} for {what}", printable::text(&directory.to_string_lossy())));
     let first = shrinking.begin(scenario).await?;
     if interrupted.is_cancelled() {
         return Ok(None);
     }
     if first.shown.is_empty() {
-        print(&format!("{what} did not recur in {RUNS} runs, nor in {RUNS} longer ones: there is nothing to shorten.\n"))?;
+        print(&format!("{what} did not recur in {}: there is nothing to shorten.\n", counted(first.runs as u64, "run")))?;
         return Ok(None);
     }
     note(how_often(&first));
@@ -115,12 +112,8 @@ fn save(directory: &Path, stem: &str, scenario: &str) -> io::Result<PathBuf> {
     Err(ErrorKind::AlreadyExists.into())
 }
 
-fn name_of(found: &Found) -> String {
-    printable::text(&format!("{}: {}", found.check, found.kind)).into_owned()
-}
-
 fn how_often(Tried { scenario, runs, shown }: &Tried) -> String {
-    let names: BTreeSet<String> = shown.iter().map(name_of).collect();
+    let names: BTreeSet<String> = shown.iter().map(Found::name).collect();
     format!("{} is shown in {} of {runs} runs by {}", Vec::from_iter(names).join(" or "), shown.len(), size(scenario))
 }
 

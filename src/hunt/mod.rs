@@ -14,6 +14,7 @@ pub mod render;
 pub mod shrink;
 mod steering;
 pub mod summary;
+pub mod violation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

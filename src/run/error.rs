@@ -51,6 +51,18 @@ pub enum RunError {
     Internal(String),
 }
 
+impl RunError {
+    /// Whether the run never began, because its scenario cannot be carried out with this etcd on this machine.
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            Self::Testbed(_) | Self::Releases(_) | Self::Restore(_) | Self::Unavailable { .. } | Self::NotAllowed(_) | Self::Refused(_) => {
+                true
+            }
+            Self::Directory(_) | Self::Unrecordable { .. } | Self::NotCarriedOut(_) | Self::Interrupted | Self::Internal(_) => false,
+        }
+    }
+}
+
 /// The name of a housekeeping step, both in `--allow` and in its scenario key.
 fn housekeeping_step(missing: MissingCapability) -> &'static str {
     if missing.0 == Capability::Compact { "compact" } else { "defragment" }

@@ -52,7 +52,7 @@ use ticketcd_base::printable;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_report::{ReportError, RunResult};
-use ticketcd_testbed::testbed::Prepared;
+use ticketcd_testbed::testbed::{Backend, Prepared, local};
 use tokio_util::sync::CancellationToken;
 
 use crate::classroom::Classroom;
@@ -141,6 +141,22 @@ pub async fn preflight(options: RunOptions) -> Result<Option<Preflight>, RunErro
     let prepared = draft.prepare(None).await?;
     draft.skip_unavailable(&prepared.capabilities());
     plan::inspect(&mut draft, &prepared).await
+}
+
+/// Finds the reasons to refuse a run that are known without an etcd. Only the local backend's capabilities are known that early.
+///
+/// # Errors
+/// When the run would be refused.
+pub(crate) fn check_in_advance(options: RunOptions) -> Result<(), RunError> {
+    let mut draft = Draft::new(options);
+    draft.check_program()?;
+    let cluster = &draft.scenario().cluster;
+    if cluster.backend != Backend::Local {
+        return Ok(());
+    }
+    let capabilities = local::capabilities(cluster);
+    draft.skip_unavailable(&capabilities);
+    draft.check_capabilities(&capabilities)
 }
 
 /// Tells the user which faults were skipped, and why.

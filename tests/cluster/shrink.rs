@@ -39,8 +39,8 @@ fn what_an_oversold_event_does_not_need_is_left_out() {
         .expect_code(0)
         .expect_stdout("of 5 runs by")
         .expect_stdout("run it: ticketcd run ");
-    let shortest = fs::read_dir(&run).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.to_string_lossy().contains("shrunk-"));
-    let shortest = fs::read_to_string(shortest.unwrap()).unwrap();
+    // The headline is about the oversell, although the lost updates behind it are more frequent.
+    let shortest = fs::read_to_string(run.join("shrunk-oversold.toml")).unwrap();
     assert!(!shortest.contains("[[fault]]") && shortest.contains("naive"), "{shortest}");
     let left = fs::read_dir(&run).unwrap().filter(|entry| entry.as_ref().unwrap().file_name().to_str().unwrap().starts_with("shrinking"));
     assert_eq!(left.count(), 0);

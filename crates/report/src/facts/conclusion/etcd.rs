@@ -29,7 +29,7 @@ const CHECKS_OF_RESPONSES: [CheckName; 8] = [
 const CHECKS_OF_DATA: [CheckName; 2] = [CheckName::Replicas, CheckName::Authorship];
 
 /// The conclusion if the whole cluster went back in time. Every check fails then, but that need not be a bug of etcd.
-pub(super) fn rollback(result: &RunResult, harms: &Harms<'_>) -> Option<Conclusion<'static>> {
+pub(super) fn rollback<'run>(result: &RunResult, harms: &Harms<'run>) -> Option<Conclusion<'run>> {
     let rollback = result.rollback.as_ref()?.sentence();
     let find_out = "Find out whether the cluster was restored from a snapshot or lost its data during the run.";
     let Some(harm) = harms.all() else {
@@ -41,7 +41,8 @@ pub(super) fn rollback(result: &RunResult, harms: &Harms<'_>) -> Option<Conclusi
     } else {
         ("The whole cluster went back to an earlier state.".to_owned(), find_out)
     };
-    let conclusion = Conclusion { headline: format!("{harm} {cause}"), advice: vec![advice.to_owned()], ..Conclusion::default() };
+    let subject = harms.causes().next();
+    let conclusion = Conclusion { headline: format!("{harm} {cause}"), subject, advice: vec![advice.to_owned()], ..Conclusion::default() };
     Some(conclusion.with_details([rollback].into_iter().chain(doubt(result, harms))))
 }
 
@@ -93,7 +94,8 @@ pub(super) fn conclude<'run>(
     let details = result.rollback.iter().map(|rollback| rollback.sentence()).chain(details);
     let advice = Vec::from_iter(is_new.then(|| REPORT_IT.to_owned()));
     let culprit = Some(Culprit::Store { matches_known_bug: !known.is_empty() });
-    Some(Conclusion { headline, blame, culprit, stated_meaning, causes, advice, ..Conclusion::default() }.with_details(details))
+    let conclusion = Conclusion { headline, subject: Some(first), blame, culprit, stated_meaning, causes, advice, ..Conclusion::default() };
+    Some(conclusion.with_details(details))
 }
 
 fn store(result: &RunResult) -> &'static str {

@@ -27,6 +27,8 @@ use crate::numbers::{seconds, times};
 pub struct Conclusion<'run> {
     /// What happened.
     pub headline: String,
+    /// The anomaly that the headline is about. If it names both a harm and a violation of etcd, this is etcd's.
+    pub subject: Option<Cause<'run>>,
     /// Whose fault a violation is, or why the checks cannot tell.
     pub blame: Option<String>,
     pub culprit: Option<Culprit>,

@@ -24,6 +24,7 @@ pub(super) fn conclude<'run>(
 ) -> Option<Conclusion<'run>> {
     let first = causes.first()?;
     let headline = harms.worst().unwrap_or_else(|| first.meaning());
+    let subject = Some(harms.causes().next().unwrap_or(*first));
     let seller = seller(result);
     if let Some(doubt) = doubt {
         let doubt = match doubt {
@@ -31,7 +32,7 @@ pub(super) fn conclude<'run>(
             Doubt::OpenChecks(names) => format!("these checks of etcd did not pass or could not run: {}", names.join(", ")),
         };
         let blame = Some(format!("The cause may be in {seller} or in etcd, because {doubt}."));
-        return Some(Conclusion { headline, blame, causes, ..Conclusion::default() });
+        return Some(Conclusion { headline, subject, blame, causes, ..Conclusion::default() });
     }
     let mistake = Mistake::behind(first, result);
     let what = mistake.map_or("is at fault", mistake_in_words);
@@ -48,7 +49,7 @@ pub(super) fn conclude<'run>(
     let is_in_headline = harms.causes().next().is_some_and(|worst| worst.is(&NEGATIVE_STOCK));
     let details = is_split.then(|| later.to_owned()).into_iter().chain(negative.filter(|_| !is_in_headline));
     let culprit = Some(if built_in_strategy(result).is_some() { Culprit::Strategy } else { Culprit::UsersCode });
-    Some(Conclusion { headline, blame, culprit, causes, advice, ..Conclusion::default() }.with_details(details))
+    Some(Conclusion { headline, subject, blame, culprit, causes, advice, ..Conclusion::default() }.with_details(details))
 }
 
 pub(super) fn seller(result: &RunResult) -> String {
