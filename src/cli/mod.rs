@@ -35,6 +35,7 @@ mod query;
 mod recorded;
 mod rehearse;
 mod report;
+mod reproduce;
 mod rerun;
 mod run;
 mod run_flags;
@@ -141,6 +142,9 @@ enum Command {
     /// history. etcd cannot skip a minor version, so any releases in between are installed and used too.
     Rehearse(rehearse::Args),
     /// Repeat a recorded run or matrix with the same seeds
+    ///
+    /// Faults that were injected by hand on the live page are replayed too. A violation that depends on a race may need several tries, so
+    /// pass --until-violation to repeat the run until the violation is back.
     Rerun(rerun::Args),
     /// Undo the faults that an interrupted run left on an existing cluster
     Heal(heal::Args),

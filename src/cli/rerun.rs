@@ -4,19 +4,18 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use ticketcd_history::run_dir::RunDir;
-
-use ticketcd_base::printable::shell;
 use ticketcd_report::matrix::MATRIX;
-use ticketcd_report::synthetic;
-use ticketcd_testbed::release::Version;
+use ticketcd_report::{RunResult, RunVerdict};
 
 use super::gate::PairedPlan;
 use super::output::Judged;
 use super::recorded::{self, Consent};
+use super::reproduce::{UntilFlags, until_violation};
 use super::run::run_once;
 use super::run_flags::{LiveFlags, RunFlags};
 use super::skip_flag::SkipFlag;
 use super::{Exit, Failure, gate, matrix, note_wrapped, verify};
+use crate::hunt::violation::violations;
 use crate::scenario::Scenario;
 use crate::scenario::types::TimeScale;
 
@@ -34,6 +33,8 @@ pub(super) struct Args {
     /// Multiply all times by this factor, from 1 to 10, or measure this machine with "auto" [default: the recorded factor]
     #[arg(long, value_name = "FACTOR")]
     time_scale: Option<TimeScale>,
+    #[command(flatten)]
+    until: UntilFlags,
     #[command(flatten)]
     consent: Consent,
     #[command(flatten)]
@@ -59,7 +60,12 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         (Some(parent), Some(variant)) if !directory.exists() => (parent, Some(variant)),
         _ => (directory.as_path(), None),
     };
+    let limits = args.until.limits();
     if !run.run_info().exists() && matrix.join(MATRIX).exists() {
+        if limits.is_some() {
+            let reason = "--until-violation repeats a single run; pass the directory of the run that failed, which is inside the matrix";
+            return Err(recorded::refusal("rerun", directory, reason));
+        }
         let (mut recorded, mut runs) = matrix::replan(matrix, variant, args.etcd, args.consent).await?;
         for run in &mut runs {
             // The series adds the note again, with the factor that it uses.
@@ -84,25 +90,26 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
             }
         };
     }
-    let info = run.read_info().map_err(|error| Failure::Usage(format!("cannot rerun {}: {error}", directory.display())))?;
-    if synthetic::is_synthetic(&info.etcd) {
-        let again = synthetic::command(&info.etcd).map(|command| format!("; generate it again with: {command} --out NEW_DIR"));
-        return Err(Failure::Usage(format!("cannot rerun {}: it is a synthetic run{}", directory.display(), again.unwrap_or_default())));
-    }
-    if info.program.is_some() {
-        let directory = directory.display();
-        // The scenario may contain the path of a binary that only the other machine has.
-        let is_missing = !info.etcd.path.is_empty() && !Path::new(&info.etcd.path).exists();
-        let version = info.etcd.version.parse::<Version>().ok().filter(|_| is_missing).map(|version| version.to_string());
-        let etcd = args.etcd.or(version).map(|etcd| format!(" {}", shell::option("etcd", &etcd))).unwrap_or_default();
-        let again = format!("ticketcd exec {}{etcd} --seed {} -- COMMAND", shell::word(&run.scenario().to_string_lossy()), info.seed);
-        return Err(Failure::Usage(format!(
-            "cannot rerun {directory}: the command of its program is not recorded; repeat it with: {again}"
-        )));
-    }
+    let info = recorded::info("rerun", directory, args.etcd.as_deref())?;
+    // This is known before the user is asked for consent, or an etcd is installed.
+    let failed = limits.map(|limits| failed_result(directory).map(|result| (result, limits))).transpose()?;
     let seed = info.seed;
     let mut scenario = recorded::scenario(directory, info, args.etcd, args.consent).await?;
     rescale(&mut scenario)?;
     scenario.advice().iter().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
-    run_once(flags.options(scenario, seed), LiveFlags::default(), &args.judged).await
+    let options = flags.options(scenario, seed);
+    let Some((result, limits)) = failed else {
+        return run_once(options, LiveFlags::default(), &args.judged).await;
+    };
+    let wanted = violations(&result, &options.scenario).into_iter().next().ok_or_else(|| nothing_to_reproduce(directory))?;
+    until_violation(wanted, options, limits, &args.judged).await
+}
+
+fn failed_result(directory: &Path) -> Result<RunResult, Failure> {
+    let result = recorded::result("rerun", directory)?;
+    if result.verdict == RunVerdict::Violation { Ok(result) } else { Err(nothing_to_reproduce(directory)) }
+}
+
+fn nothing_to_reproduce(directory: &Path) -> Failure {
+    recorded::refusal("rerun", directory, "the run has no violation to reproduce; leave out --until-violation to repeat it once")
 }

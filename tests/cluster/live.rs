@@ -28,7 +28,7 @@ impl Run {
         Self::spawn(ticketcd(&arguments[..1]), &arguments[1..], out, token)
     }
 
-    fn start_until(end: Until<'_>, arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
+    pub fn start_until(end: Until<'_>, arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
         Self::spawn(ticketcd(&arguments[..1]).until(end), &arguments[1..], out, token)
     }
 
@@ -54,10 +54,20 @@ impl Run {
 
     /// Asks the page's server; returns status and content.
     pub fn request(&self, head: &str, host: Option<&str>) -> (u16, String) {
+        self.send(head, host, "", "")
+    }
+
+    /// Does what a button of the page does; returns the status.
+    pub fn press(&self, path: &str, body: &str) -> u16 {
+        self.send(&format!("POST {path}"), None, "x-ticketcd: 1\r\n", body).0
+    }
+
+    fn send(&self, head: &str, host: Option<&str>, headers: &str, body: &str) -> (u16, String) {
         let address = self.url.trim_start_matches("http://").split('/').next().unwrap();
         let mut stream = TcpStream::connect(address).unwrap();
         let host = host.unwrap_or(address);
-        write!(stream, "{head} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
+        let length = body.len();
+        write!(stream, "{head} HTTP/1.1\r\nhost: {host}\r\n{headers}connection: close\r\ncontent-length: {length}\r\n\r\n{body}").unwrap();
         let mut response = String::new();
         stream.read_to_string(&mut response).unwrap();
         (response.split(' ').nth(1).unwrap().parse().unwrap(), response)

@@ -74,6 +74,7 @@ mod quorum;
 mod quota;
 mod rehearse;
 mod report_page;
+mod reproduce;
 mod rerun;
 mod reset_connections;
 mod restore;

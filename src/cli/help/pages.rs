@@ -12,7 +12,7 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
     ("ticketcd verify", &["etcd", "endpoints", "budget", "jobs", "backend", "seed", "out", "json"]),
     ("ticketcd capacity", &["objective", "endpoints", "etcd", "clients", "duration", "set", "out", "dry-run"]),
     ("ticketcd exec", &["instances", "duration", "no-faults", "set", "etcd", "dry-run"]),
-    ("ticketcd rerun", &["out", "etcd", "yes", "fail-fast", "expect", "json", "verbose"]),
+    ("ticketcd rerun", &["out", "etcd", "until-violation", "yes", "fail-fast", "expect", "json", "verbose"]),
     ("ticketcd rehearse", &["from", "to", "back", "snapshot", "faults", "rate", "objective", "out"]),
     ("ticketcd hunt", &["etcd", "budget", "seed", "jobs", "only", "shrink", "out"]),
     ("ticketcd grade", &["scenario", "seeds", "clients", "duration", "out", "json"]),
@@ -111,6 +111,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         "ticketcd rerun",
         &[
             ("Repeat a run with the same scenario and seed", "ticketcd rerun reports/RUN"),
+            ("Repeat it until its violation is back, at most 20 times", "ticketcd rerun reports/RUN --until-violation=20"),
             ("Repeat it on your own build of etcd", "ticketcd rerun reports/RUN --etcd ./bin/etcd"),
         ],
     ),
