@@ -71,7 +71,8 @@ fn decide<M: Model>(model: &M, operations: &[Operation<M::Action>], limits: &Lim
         Some(true) => (Decision::Linearizable, operations.len() as u64),
         Some(false) => (Decision::NotLinearizable, operations.len() as u64),
         None => {
-            let found = search(model, operations, limits, deadline, None);
+            let guided = model.guided_by(operations);
+            let found = search(guided.as_ref().unwrap_or(model), operations, limits, deadline, None);
             (found.decision, found.steps)
         }
     }

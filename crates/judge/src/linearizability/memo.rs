@@ -25,6 +25,10 @@ impl Placed {
         number / BITS + if has_response { self.first_response_word } else { 0 }
     }
 
+    pub(super) fn contains(&self, has_response: bool, number: usize) -> bool {
+        self.words[self.word_of(has_response, number)] & (1 << (number % BITS)) != 0
+    }
+
     pub(super) fn insert(&mut self, has_response: bool, number: usize) {
         let word = self.word_of(has_response, number);
         self.words[word] |= 1 << (number % BITS);

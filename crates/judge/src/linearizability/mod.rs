@@ -41,7 +41,7 @@
 //!     tickets: u32,
 //! }
 //!
-//! #[derive(Clone, Debug)]
+//! #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 //! enum Action {
 //!     /// How many were left afterwards; `None` if unknown.
 //!     Buy { left: Option<u32> },
@@ -96,8 +96,9 @@
 //! The search is that of Wing and Gong with the memo of Lowe ("Testing for linearizability", 2017), as in Knossos and Porcupine:
 //! operations are tried in the order of their calls, and a set of operations that led to a state is not tried again. In the worst
 //! case it takes exponential time in the number of concurrent operations. Every operation of unknown outcome stays concurrent with
-//! all later ones, so these are the most expensive. Objects are searched one by one, because linearizability is local: a history
-//! of several objects is linearizable exactly if that of each is.
+//! all later ones, so these are the most expensive. Those with the same action are interchangeable, and are tried only in the order of
+//! their calls. Objects are searched one by one, because linearizability is local: a history of several objects is linearizable exactly
+//! if that of each is.
 
 #[cfg(test)]
 mod agreement;
@@ -109,6 +110,8 @@ pub mod register;
 mod search;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod version_tests;
 
 pub use evidence::Evidence;
 pub use search::{Limit, Limits, MEMORY_BYTES_MAX};
@@ -146,11 +149,11 @@ pub struct History<Action> {
 }
 
 /// What an object does: its states, and which actions lead from one to another.
-pub trait Model {
+pub trait Model: Sized {
     /// A state of the object. Many are kept in memory, so it should be small.
     type State: Clone + Eq + std::hash::Hash + std::fmt::Debug;
     /// A request to the object, with its response.
-    type Action: Clone + std::fmt::Debug;
+    type Action: Clone + Eq + std::hash::Hash + std::fmt::Debug;
 
     /// The state before the first operation.
     fn initial(&self) -> Self::State;
@@ -163,6 +166,11 @@ pub trait Model {
 
     /// Decides a history without a search, if the model knows how; `None` starts the search. It must agree with the search.
     fn shortcut(&self, _operations: &[Operation<Self::Action>]) -> Option<bool> {
+        None
+    }
+
+    /// A model for the search of this history alone. It may also refuse steps that no valid order of the history takes.
+    fn guided_by(&self, _operations: &[Operation<Self::Action>]) -> Option<Self> {
         None
     }
 }

@@ -1,8 +1,9 @@
 //! The search for an order of operations, within limits.
 
+use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::call_list::{CallList, HEAD, call_of, called_at};
 use super::memo::Placed;
@@ -78,6 +79,7 @@ pub(super) fn search<M: Model>(
     watched: Option<usize>,
 ) -> Found<M::State> {
     let numbers = numbers(operations);
+    let twins = earlier_twins(operations);
     let responded = operations.iter().filter(|operation| operation.done.is_some()).count();
     let mut list = CallList::new(operations);
     let mut placed = Placed::new(responded, operations.len() - responded);
@@ -110,6 +112,9 @@ pub(super) fn search<M: Model>(
             continue;
         };
         position = list.after(position);
+        if twins[operation].is_some_and(|twin| !placed.contains(false, numbers[twin])) {
+            continue;
+        }
         if let Some(next) = model.step(&state, &operations[operation].action) {
             let has_response = operations[operation].done.is_some();
             placed.insert(has_response, numbers[operation]);
@@ -129,6 +134,19 @@ pub(super) fn search<M: Model>(
         }
     }
     found
+}
+
+/// For each operation of unknown outcome, the last one with the same action that was called before it. That twin can take its place in
+/// any order, so the search need not try an operation until its twin is placed.
+fn earlier_twins<Action: Eq + Hash>(operations: &[Operation<Action>]) -> Vec<Option<usize>> {
+    let mut unknown: Vec<usize> = (0..operations.len()).filter(|index| operations[*index].done.is_none()).collect();
+    unknown.sort_by_key(|index| operations[*index].call);
+    let mut twins = vec![None; operations.len()];
+    let mut last_with_action = FxHashMap::default();
+    for index in unknown {
+        twins[index] = last_with_action.insert(&operations[index].action, index);
+    }
+    twins
 }
 
 /// The number of each operation among those with a response, or among those without.

@@ -162,6 +162,79 @@ fn unique_values_need_no_search() {
     );
 }
 
+/// An outage in which 120 writes and compare-and-sets of the values 0 to 4 get no response, and then some reads. Proving by a search that
+/// one more operation fits nowhere would take hours.
+fn outage() -> String {
+    let mut lines = String::new();
+    for process in 1..=120 {
+        let call = if process % 2 == 0 { format!(":write {}", process % 5) } else { format!(":cas [{} {}]", process % 5, process / 5 % 5) };
+        lines.push_str(&format!("{process} :invoke {call}\n{process} :info {call}\n"));
+    }
+    for value in 0..15 {
+        lines.push_str(&format!("0 :invoke :read nil\n0 :ok :read {}\n", value % 5));
+    }
+    lines
+}
+
+#[test]
+fn a_value_without_a_source_needs_no_search() {
+    let read = "0 :invoke :read nil\n0 :ok :read 7";
+    let never_written = "No operation writes 7, and the register initially held nil.";
+    let cases = [
+        (read.to_owned(), "read 7", never_written),
+        ("0 :invoke :cas [7 1]\n0 :ok :cas [7 1]".to_owned(), "compare-and-set 7 to 1", never_written),
+        (format!("200 :invoke :write 7\n200 :fail :write 7\n{read}"), "read 7", never_written),
+        (format!("200 :invoke :cas [1 7]\n{read}\n200 :fail :cas [1 7]"), "read 7", never_written),
+        (format!("{read}\n200 :invoke :write 7"), "read 7", "called only after it returned: process 200: write 7 (line 273)"),
+        (format!("200 :invoke :cas [8 7]\n201 :invoke :cas [7 8]\n{read}"), "read 7", "The first is process 200: compare-and-set 8 to 7"),
+        ("0 :invoke :cas [7 7]\n0 :ok :cas [7 7]".to_owned(), "compare-and-set 7 to 7", "only a compare-and-set could have written 7"),
+        (read.replace('7', "nil"), "read nil", "The initial value nil was gone before it was called, as process 0: read 0"),
+    ];
+    for (lines, culprit, reason) in cases {
+        let judgement = judge(&log(&(outage() + &lines)), Duration::ZERO);
+        let explanation = judgement.explanation.join("\n");
+        assert_eq!((judgement.decision, judgement.steps), (Decision::NotLinearizable, judgement.operations), "{lines}");
+        assert!(explanation.contains(&format!("It is process 0: {culprit}")) && explanation.contains(reason), "{explanation}");
+    }
+}
+
+#[test]
+fn a_value_with_any_possible_source_is_left_to_the_search() {
+    let read = "0 :invoke :read nil\n0 :ok :read 7";
+    for lines in [
+        "0 :invoke :read nil\n1 :invoke :write 7\n0 :ok :read 7".to_owned(),
+        format!("1 :invoke :cas [8 7]\n2 :invoke :cas [9 8]\n3 :invoke :write 9\n{read}"),
+        format!("1 :invoke :cas [nil 7]\n{read}"),
+        "0 :invoke :read nil\n1 :invoke :write 1\n1 :ok :write 1\n0 :ok :read nil".to_owned(),
+        "1 :invoke :write 1\n1 :ok :write 1\n1 :invoke :cas [1 nil]\n0 :invoke :read nil\n0 :ok :read nil".to_owned(),
+    ] {
+        assert_eq!(judged(&lines).decision, Decision::Linearizable, "{lines}");
+    }
+    assert_eq!(judge(&log(&format!("1 :invoke :cas [1 2]\n{read}")).starting_with("7"), TIMEOUT).decision, Decision::Linearizable);
+}
+
+#[test]
+fn no_register_is_searched_if_another_has_a_value_without_a_source() {
+    let mut registers = hard();
+    let mut other = log("0 :invoke :read [8 nil]\n0 :ok :read [8 1]");
+    registers.histories.append(&mut other.histories);
+    let judgement = judge(&registers, TIMEOUT);
+    assert_eq!((judgement.decision, judgement.steps), (Decision::NotLinearizable, 1));
+}
+
+#[test]
+fn operations_of_unknown_outcome_with_the_same_action_are_tried_in_one_order() {
+    // Three reads of 2, each after a 1, need three writes of 2.
+    let history = |twos: usize| {
+        let writes = (0..40 + twos).map(|process| format!("{} :invoke :write {}\n", process + 1, 1 + usize::from(process < twos)));
+        let reads = [1, 2].repeat(3).into_iter().map(|value| format!("0 :invoke :read nil\n0 :ok :read {value}\n"));
+        log(&writes.chain(reads).collect::<String>())
+    };
+    let limits = Limits { steps_max: 1_000_000, ..Limits::NONE };
+    let decision = |registers: Registers| check_within(&registers.model(), &registers.histories, &limits);
+    assert_eq!([3, 2].map(history).map(decision), [Decision::Linearizable, Decision::NotLinearizable]);
+}
+
 #[test]
 fn a_register_may_hold_a_value_from_the_start() {
     let parsed = log("1 :invoke :read nil\n1 :ok :read 95\n0 :invoke :write 34\n0 :ok :write 34\n1 :invoke :read nil\n1 :ok :read 34");
@@ -225,6 +298,7 @@ fn every_form_of_jepsen_is_read() {
     let plain = "2\t:invoke\t:write\t7\n2\t:ok\t:write\t7\n:nemesis\t:info\t:start\tnil\n1\t:invoke\t:read\tnil\n1\t:ok\t:read\t6\n";
     let prefixed = |prefix: &str| plain.lines().map(|line| format!("{prefix}{line}\n")).collect::<String>();
     let modern = prefixed("2026-07-28 07:53:02,859{GMT}\tINFO\t[jepsen worker 2] jepsen.util: ");
+    let newest = modern.replace("jepsen.util", "jepsen.print");
     let tutorial = prefixed("INFO [2017-05-04 10:00:00,100] jepsen worker 2 - jepsen.util ");
     let maps = "{:type :invoke, :f :write, :value 7, :time 1, :process 2, :index 0}\n\
                 #jepsen.history.Op{:type :ok, :f :write, :value 7, :time 2, :process 2, :index 1}\n\
@@ -232,7 +306,7 @@ fn every_form_of_jepsen_is_read() {
                 {:type :info, :f :kill, :value \"all\", :process \"nemesis\"}\n\
                 {:type :invoke, :f :read, :value nil, :time 3, :process 1, :index 2}\n\
                 {:type :ok, :f :read, :value 6, :time 4, :process 1, :index 3}\n";
-    for text in [plain, &prefixed("INFO  jepsen.util - "), &modern, &tutorial, maps] {
+    for text in [plain, &prefixed("INFO  jepsen.util - "), &modern, &newest, &tutorial, maps] {
         for (text, decision) in [(text.to_owned(), Decision::NotLinearizable), (text.replace('6', "7"), Decision::Linearizable)] {
             let parsed = jepsen::read(text.as_bytes()).unwrap_or_else(|error| panic!("{error}: {text}"));
             assert_eq!(parsed.histories[0].operations.len(), 2, "{text}");

@@ -3,13 +3,13 @@
 use rustc_hash::FxHashMap;
 
 use super::{Function, ImportError};
-use crate::linearizability::register::{Action, NOTHING, Registers, Value, Values};
+use crate::linearizability::register::{Action, NOTHING, Registers, Value, Values, Version};
 use crate::linearizability::{History, Operation};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
-    /// It succeeded, a read with this value.
-    Ok(Value),
+    /// It succeeded: a read with this value, and any operation with the register's version afterwards, if the file gives it.
+    Ok(Value, Option<Version>),
     /// A compare-and-set found another value and wrote nothing.
     Mismatch,
     NotExecuted,
@@ -29,6 +29,8 @@ pub(super) struct Builder {
     /// The number of the current line, from 1.
     pub(super) line: u64,
     pub(super) values: Values,
+    /// By the line of the call.
+    versions: FxHashMap<u64, Version>,
     keys: FxHashMap<String, usize>,
     /// The operations that have ended, without those that constrain nothing.
     pub(super) histories: Vec<History<Action>>,
@@ -91,11 +93,14 @@ impl Builder {
     fn add(&mut self, process: String, call: &OpenCall, end: End) {
         let done = (end != End::Unknown).then_some(self.line);
         let action = match (call.function, call.arguments, end) {
-            (Function::Read, _, End::Ok(value)) => Action::Read(value),
-            (Function::Write, [value, _], End::Ok(_) | End::Unknown) => Action::Write(value),
+            (Function::Read, _, End::Ok(value, _)) => Action::Read(value),
+            (Function::Write, [value, _], End::Ok(..) | End::Unknown) => Action::Write(value),
             (Function::Read | Function::Write, ..) | (.., End::NotExecuted) => return,
             (Function::CompareAndSet, [from, to], _) => Action::CompareAndSet { from, to, succeeded: done.map(|_| end != End::Mismatch) },
         };
+        if let End::Ok(_, Some(version)) = end {
+            self.versions.insert(call.line, version);
+        }
         self.histories[call.history].operations.push(Operation { process, action, call: call.line, done });
     }
 
@@ -105,6 +110,6 @@ impl Builder {
             self.add(process, &call, End::Unknown);
         }
         self.histories.iter_mut().for_each(|history| history.operations.sort_unstable_by_key(|operation| operation.call));
-        Registers { histories: self.histories, values: self.values, initial: NOTHING }
+        Registers { histories: self.histories, values: self.values, versions: self.versions, initial: NOTHING }
     }
 }

@@ -2,14 +2,17 @@
 //!
 //! - Lines of its log, `jepsen.log`: `INFO  jepsen.util - 4 :invoke :cas [2 4]`, as in Jepsen's tutorial,
 //!   `INFO [2017-05-04 10:00:00,100] jepsen worker 4 - jepsen.util 4 :invoke :cas [2 4]`, and as newer releases write them,
-//!   `2026-07-28 07:53:02,859{GMT} INFO [jepsen worker 2] jepsen.util: 4 :invoke :cas [2 4]`.
+//!   `2026-07-28 07:53:02,859{GMT} INFO [jepsen worker 2] jepsen.print: 4 :invoke :cas [2 4]`.
 //! - `history.txt`: the same operations with nothing before them.
 //! - `history.edn`: one map per line, `{:type :invoke, :f :cas, :value [2 4], :process 4}`.
 //!
 //! The first line that is not empty decides between maps and lines of a log. An entry has a process, a type, a function, a value,
-//! and optionally a reason. `:fail` of a compare-and-set with its values and without a reason means that the register had another
-//! value; any other `:fail` means that nothing happened, and constrains nothing; `:info` means that the outcome is unknown. Lines of
-//! other loggers and operations of the nemesis are skipped.
+//! and optionally a reason. `:fail` of a compare-and-set with its values, and with no reason or `:did-not-succeed`, means that the
+//! register had another value; any other `:fail` means that nothing happened, and constrains nothing; `:info` means that the outcome is
+//! unknown. Lines of other loggers and operations of the nemesis are skipped.
+//!
+//! A value may be wrapped as `[version value]`, as the register test of `jepsen-io/etcd` does, and either form as `[key value]`. Only an
+//! `:ok` has a version: it is `nil` in a call.
 
 use std::io::BufRead;
 
@@ -18,7 +21,7 @@ use itertools::Itertools;
 use super::builder::{Builder, End};
 use super::edn::{Edn, EdnError, Form, read_form};
 use super::{Function, ImportError, Line, NEMESIS, read_lines};
-use crate::linearizability::register::{NOTHING, Registers, Value};
+use crate::linearizability::register::{NOTHING, Registers, Value, Version};
 
 /// What operations look like, for files without any.
 const EXAMPLES: &str = "one such as `INFO  jepsen.util - 4 :invoke :write 3` in a log, `4 :invoke :write 3` in history.txt, or \
@@ -26,6 +29,12 @@ const EXAMPLES: &str = "one such as `INFO  jepsen.util - 4 :invoke :write 3` in 
 
 /// Keys of a map that are no reason for a failure.
 const PLAIN_KEYS: [&str; 7] = ["process", "type", "f", "value", "time", "index", "link"];
+
+/// The loggers that write operations, in older and in newer releases of Jepsen.
+const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
+
+/// The error with which Jepsen's etcd test reports that etcd evaluated a compare, and found it false.
+const MISMATCH: &str = "did-not-succeed";
 
 /// A part of a line with the position of its first byte.
 #[derive(Clone, Copy)]
@@ -42,7 +51,7 @@ struct Entry<'text> {
     value: Option<Form>,
     /// The position of the value, or of where it belongs.
     value_at: usize,
-    /// Whether a reason is given for the end of the call.
+    /// Whether a reason is given for the end of the call, other than [`MISMATCH`].
     has_reason: bool,
 }
 
@@ -53,6 +62,7 @@ struct Entry<'text> {
 /// without any operation.
 pub fn read(input: impl BufRead) -> Result<Registers, ImportError> {
     let mut has_maps = None;
+    let mut may_have_keys = true;
     read_lines(input, EXAMPLES, |builder, number, bytes| {
         let text = String::from_utf8_lossy(bytes);
         let line = Line { number, text: text.trim_end() };
@@ -64,14 +74,17 @@ pub fn read(input: impl BufRead) -> Result<Registers, ImportError> {
             has_maps = Some(line.begins_maps(start)?);
         }
         let entry = if has_maps == Some(true) { entry_of_map(line, start)? } else { entry_of_log(line, start) };
-        entry.map_or(Ok(()), |entry| line.add_entry(builder, &entry))
+        let Some(entry) = entry else { return Ok(()) };
+        // `[1 3]` may be a key or a version with its value. Only a call tells them apart, because its version is nil and a key never is.
+        may_have_keys &= !entry.is_call_with_bare_version();
+        line.add_entry(builder, &entry, may_have_keys)
     })
 }
 
-/// The entry of a line of a log: what the logger `jepsen.util` wrote, or the whole line if it begins with a process. `None` for
+/// The entry of a line of a log: what one of the [`LOGGERS`] wrote, or the whole line if it begins with a process. `None` for
 /// other lines: the same logger writes other messages too.
 fn entry_of_log(line: Line<'_>, start: usize) -> Option<Entry<'_>> {
-    let at = match line.text.split_once("jepsen.util") {
+    let at = match LOGGERS.iter().filter_map(|logger| line.text.split_once(logger)).min_by_key(|(before, _)| before.len()) {
         // `jepsen.util - 4 :invoke`, `jepsen.util 4 :invoke`, and in newer releases `jepsen.util: 4 :invoke`.
         Some((_, rest)) => line.text.len() - rest.trim_start().trim_start_matches(['-', ':']).len(),
         None => start,
@@ -87,7 +100,8 @@ fn entry_of_log(line: Line<'_>, start: usize) -> Option<Entry<'_>> {
         Ok((form, end)) if !matches!(form.kind, Edn::Keyword(_)) => (Some(form), end),
         Ok(_) | Err(_) => (None, function.end()),
     };
-    let has_reason = !matches!(line.text[end..].trim(), "" | "nil");
+    let reason = line.text[end..].trim();
+    let has_reason = !matches!(reason, "" | "nil") && reason.strip_prefix(':') != Some(MISMATCH);
     let value_at = value.as_ref().map_or(end, |value| value.at);
     let function = Part { text: name, at: function.at };
     Some(Entry { process: process.text.to_owned(), stage, function, value, value_at, has_reason })
@@ -113,7 +127,8 @@ fn entry_of_map(line: Line<'_>, start: usize) -> Result<Option<Entry<'_>>, Impor
         let is_plain = matches!(&key.kind, Edn::Keyword(name) if PLAIN_KEYS.contains(&name.as_str()));
         !is_plain && !matches!(value.kind, Edn::Nil)
     };
-    let has_reason = entries.iter().any(is_reason);
+    let is_mismatch = matches!(map.get("error"), Some(Form { kind: Edn::Keyword(error), .. }) if error == MISMATCH);
+    let has_reason = !is_mismatch && entries.iter().any(is_reason);
     let value = map.get("value").cloned();
     let value_at = value.as_ref().map_or(map.at, |value| value.at);
     Ok(Some(Entry { process, stage: keyword("type")?, function: keyword("f")?, value, value_at, has_reason }))
@@ -140,13 +155,22 @@ impl<'text> Line<'text> {
         (!word.is_empty()).then_some(Part { text: word, at: self.text.len() - text.len() })
     }
 
+    fn version(self, form: &Form) -> Result<Version, ImportError> {
+        let version = if let Edn::Atom(number) = &form.kind { number.parse().ok() } else { None };
+        version
+            .ok_or_else(|| self.error(form.at, format!("expected a version, which is a whole number or nil, found {}", shown(Some(form)))))
+    }
+
     /// Adds an entry of this line to the history.
-    fn add_entry(self, builder: &mut Builder, entry: &Entry<'_>) -> Result<(), ImportError> {
+    fn add_entry(self, builder: &mut Builder, entry: &Entry<'_>, may_have_keys: bool) -> Result<(), ImportError> {
         let Entry { process, stage, function, value, value_at, has_reason } = entry;
         let unknown_function =
             || self.error(function.at, format!("expected one of the functions :read, :write and :cas, found :{}", function.text));
         let function = Function::from_name(function.text).ok_or_else(unknown_function)?;
-        let (key, value) = split_key(function, value.as_ref());
+        let (key, value) = if may_have_keys { split_key(function, value.as_ref()) } else { (None, value.as_ref()) };
+        let (version, value) = split_first(function, value).map_or((None, value), |(version, inner)| (Some(version), Some(inner)));
+        let is_versioned = version.is_some();
+        let version = version.filter(|version| !matches!(version.kind, Edn::Nil));
         let wrong_value = |expected: &str| {
             let at = value.map_or(*value_at, |value| value.at);
             self.error(at, format!("expected {expected}, found {}", shown(value)))
@@ -159,6 +183,9 @@ impl<'text> Line<'text> {
         };
         match stage.text {
             "invoke" => {
+                if let Some(version) = version {
+                    return Err(self.error(version.at, format!("expected nil as the version in a call, found {}", shown(Some(version)))));
+                }
                 let arguments = arguments(builder).map_err(wrong_value)?;
                 builder.call(process, key.as_deref().unwrap_or_default(), function, arguments)
             }
@@ -166,7 +193,10 @@ impl<'text> Line<'text> {
                 let read = if function == Function::Read { scalar(builder, value) } else { Some(NOTHING) };
                 let read = read.ok_or_else(|| wrong_value("the value that was read"))?;
                 let repeated = arguments(builder).ok();
-                builder.end(process, function, key.as_deref(), End::Ok(read), repeated)
+                // The test reads a key that does not exist as `[nil nil]`. etcd gives such a key version 0.
+                let is_absent = function == Function::Read && read == NOTHING && is_versioned;
+                let version = version.map(|version| self.version(version)).transpose()?.or(is_absent.then_some(0));
+                builder.end(process, function, key.as_deref(), End::Ok(read, version), repeated)
             }
             "fail" => {
                 let values = if function == Function::CompareAndSet && !has_reason { pair(builder, value) } else { None };
@@ -179,6 +209,14 @@ impl<'text> Line<'text> {
     }
 }
 
+impl Entry<'_> {
+    /// Whether it is a call with the value `[nil value]`, as in the history that Jepsen writes for each single key.
+    fn is_call_with_bare_version(&self) -> bool {
+        let parts = Function::from_name(self.function.text).and_then(|function| split_first(function, self.value.as_ref()));
+        self.stage.text == "invoke" && parts.is_some_and(|(first, _)| matches!(first.kind, Edn::Nil))
+    }
+}
+
 impl Part<'_> {
     fn end(self) -> usize {
         self.at + self.text.len()
@@ -187,13 +225,17 @@ impl Part<'_> {
 
 /// The key and the value of an operation on one of many registers, as `jepsen.independent` writes them: `[key value]`.
 fn split_key(function: Function, value: Option<&Form>) -> (Option<String>, Option<&Form>) {
-    if let Some(Form { kind: Edn::Sequence(forms), .. }) = value
-        && let [Form { kind: Edn::Atom(key) | Edn::Text(key), .. }, inner] = forms.as_slice()
-        && (function != Function::CompareAndSet || matches!(inner.kind, Edn::Sequence(_)))
-    {
-        return (Some(key.clone()), Some(inner));
+    match split_first(function, value) {
+        Some((Form { kind: Edn::Atom(key) | Edn::Text(key), .. }, inner)) => (Some(key.clone()), Some(inner)),
+        _ => (None, value),
     }
-    (None, value)
+}
+
+/// The parts of `[key value]` or `[version value]`. The `[from to]` of a compare-and-set is neither.
+fn split_first(function: Function, value: Option<&Form>) -> Option<(&Form, &Form)> {
+    let Edn::Sequence(forms) = &value?.kind else { return None };
+    let [first, inner] = forms.as_slice() else { return None };
+    (function != Function::CompareAndSet || matches!(inner.kind, Edn::Sequence(_))).then_some((first, inner))
 }
 
 /// A number, a string, `true`, `false` or `nil`.

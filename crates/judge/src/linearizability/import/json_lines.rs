@@ -131,11 +131,11 @@ impl Line<'_> {
                 };
                 return builder.call(&process, key.as_deref().unwrap_or_default(), *function, arguments);
             }
-            Stage::Ok => End::Ok(match (function, value) {
+            Stage::Ok => match (function, value) {
                 (Function::Read, None) => return no_value(builder, "the value that was read, null if there was none"),
-                (Function::Read, Some(read)) => self.scalar(builder, read)?,
-                (Function::Write | Function::CompareAndSet, _) => NOTHING,
-            }),
+                (Function::Read, Some(read)) => End::Ok(self.scalar(builder, read)?, None),
+                (Function::Write | Function::CompareAndSet, _) => End::Ok(NOTHING, None),
+            },
             Stage::Fail if *function == Function::CompareAndSet && error.is_none() => End::Mismatch,
             Stage::Fail => End::NotExecuted,
             Stage::Info => End::Unknown,

@@ -1,12 +1,17 @@
 //! A register: a value that is read, written, and compared-and-set.
 
 mod explain;
+mod sources;
 mod unique_values;
+mod version_conflicts;
+pub(super) mod versioned;
 
 pub use explain::{Judgement, judge};
+pub use versioned::Version;
 
 use rustc_hash::FxHashMap;
 
+use self::versioned::VersionedAction;
 use super::{History, Model, Operation};
 
 /// A value by its number in [`Values`]; 0 is no value, which a register holds before the first write unless stated otherwise.
@@ -15,7 +20,7 @@ pub type Value = u32;
 pub const NOTHING: Value = 0;
 
 /// An operation on a register, with its response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
     /// A read that returned a value.
     Read(Value),
@@ -27,6 +32,39 @@ pub enum Action {
         /// Whether it was written; `None` if unknown.
         succeeded: Option<bool>,
     },
+}
+
+impl Action {
+    /// The value that the response proves the register to have held just before.
+    fn found(self) -> Option<Value> {
+        match self {
+            Self::Read(value) | Self::CompareAndSet { from: value, succeeded: Some(true), .. } => Some(value),
+            Self::Write(_) | Self::CompareAndSet { .. } => None,
+        }
+    }
+
+    /// The value that it writes if it takes effect.
+    fn written(self) -> Option<Value> {
+        match self {
+            Self::Read(_) | Self::CompareAndSet { succeeded: Some(false), .. } => None,
+            Self::Write(value) | Self::CompareAndSet { to: value, .. } => Some(value),
+        }
+    }
+
+    /// The value that the response proves the register to have held just afterwards.
+    fn left(self) -> Option<Value> {
+        match self {
+            Self::Read(value) | Self::Write(value) | Self::CompareAndSet { to: value, succeeded: Some(true), .. } => Some(value),
+            Self::CompareAndSet { .. } => None,
+        }
+    }
+}
+
+/// The moment and the index of every return, in the order of time.
+fn returns<A>(operations: &[Operation<A>]) -> Vec<(u64, usize)> {
+    let mut returns: Vec<_> = operations.iter().enumerate().filter_map(|(index, operation)| Some((operation.done?, index))).collect();
+    returns.sort_unstable();
+    returns
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -63,8 +101,11 @@ impl Model for Register {
         }
     }
 
-    /// A history of reads and writes in which every value that is read was written once needs no search.
+    /// A value without a source needs no search. Nor does a history of reads and writes in which every value that is read was written once.
     fn shortcut(&self, operations: &[Operation<Action>]) -> Option<bool> {
+        if sources::find(operations, self.initial).is_some() {
+            return Some(false);
+        }
         unique_values::decide(operations, self.initial).map(|decided| decided.is_ok())
     }
 }
@@ -75,6 +116,8 @@ pub struct Registers {
     /// The history of each register. Moments are line numbers of the imported file, from 1.
     pub histories: Vec<History<Action>>,
     pub values: Values,
+    /// The versions that responses gave, by the moment of the operation's call.
+    pub versions: FxHashMap<u64, Version>,
     /// What every register holds before the first operation: [`NOTHING`] unless [`Registers::starting_with`] states otherwise.
     pub initial: Value,
 }
@@ -89,6 +132,19 @@ impl Registers {
 
     pub fn model(&self) -> Register {
         Register { initial: self.initial }
+    }
+
+    /// The histories, with the version of each operation that has one.
+    pub(super) fn with_versions(&self) -> Vec<History<VersionedAction>> {
+        let with_version = |Operation { process, action, call, done }: &Operation<Action>| {
+            let action = VersionedAction { action: *action, version: self.versions.get(call).copied() };
+            Operation { process: process.clone(), action, call: *call, done: *done }
+        };
+        let with_versions = |History { key, operations }: &History<Action>| History {
+            key: key.clone(),
+            operations: operations.iter().map(with_version).collect(),
+        };
+        self.histories.iter().map(with_versions).collect()
     }
 }
 

@@ -14,20 +14,13 @@ use rustc_hash::FxHashMap;
 use super::{Action, Value};
 use crate::linearizability::Operation;
 
-/// Why a history is not linearizable. Operations are given by their index.
+/// Two values of which each must precede the other. Operations are given by their index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Conflict {
-    /// A value was read that no operation writes and that the register did not hold initially.
-    NeverWritten { read: usize },
-    /// A value was read before its write was called.
-    ReadBeforeWrite { read: usize, write: usize },
-    /// Each of two values must precede the other.
-    EachBeforeTheOther {
-        /// An operation on the one value that returned before an operation on the other was called. `None` is the initial value.
-        one_first: (Option<usize>, usize),
-        /// The same for the other value.
-        other_first: (usize, usize),
-    },
+pub(super) struct Conflict {
+    /// An operation on the one value that returned before an operation on the other was called. `None` is the initial value.
+    pub(super) one_first: (Option<usize>, usize),
+    /// The same for the other value.
+    pub(super) other_first: (usize, usize),
 }
 
 /// A value with the operations on it.
@@ -62,7 +55,8 @@ fn done(operation: &Operation<Action>) -> i128 {
     operation.done.map_or(i128::MAX, i128::from)
 }
 
-/// Decides a history of a register that initially holds `initial`; `None` if that takes a search.
+/// Decides a history of a register that initially holds `initial`; `None` if that takes a search. A value that was read before
+/// anybody wrote it is left to [`super::sources`].
 pub(super) fn decide(operations: &[Operation<Action>], initial: Value) -> Option<Result<(), Conflict>> {
     // The values that were read.
     let mut values: FxHashMap<Value, Option<Zone>> = FxHashMap::default();
@@ -89,11 +83,11 @@ pub(super) fn decide(operations: &[Operation<Action>], initial: Value) -> Option
         let (Action::Read(value), Some(_)) = (operation.action, operation.done) else { continue };
         let Some(known) = values.get_mut(&value) else { continue };
         if known.is_none() && value != initial {
-            return Some(Err(Conflict::NeverWritten { read: index }));
+            return None;
         }
         let zone = known.get_or_insert(Zone { write: None, first_done: (-1, None), last_call: (operation.call.into(), index) });
-        if let Some(write) = zone.write.filter(|write| done(operation) < i128::from(operations[*write].call)) {
-            return Some(Err(Conflict::ReadBeforeWrite { read: index, write }));
+        if zone.write.is_some_and(|write| done(operation) < i128::from(operations[write].call)) {
+            return None;
         }
         zone.add(index, operation);
     }
@@ -106,7 +100,7 @@ fn without_cycle(zones: Vec<Zone>) -> Result<(), Conflict> {
     let conflict = |one: &Zone, other: &Zone| {
         // Of two values at most one is the initial one.
         let (one, other) = if other.first_done.1.is_none() { (other, one) } else { (one, other) };
-        Err(Conflict::EachBeforeTheOther {
+        Err(Conflict {
             one_first: (one.first_done.1, other.last_call.1),
             other_first: (other.first_done.1.unwrap_or(other.last_call.1), one.last_call.1),
         })
