@@ -43,6 +43,7 @@ pub const CANARIES: &[Embedded] = embed!(
         "20418",
         "18667",
         "snapshot-install",
+        "idle-snapshot",
         "14110",
         "15220",
         "15247",

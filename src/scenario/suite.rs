@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(with(|scenario| scenario.verify.in_background), "timers");
         assert_eq!(with(|scenario| scenario.verify.any_size), "sale api power-loss restart locks coordination");
         assert_eq!(with(|scenario| scenario.verify.needed == Needed::Always), "kubernetes sale api locks requests");
-        assert_eq!(whole.iter().filter(|scenario| scenario.verify.needed == Needed::IfAffected).count(), 17);
+        assert_eq!(whole.iter().filter(|scenario| scenario.verify.needed == Needed::IfAffected).count(), 18);
         let anywhere = loaded(&[RunsOn::Any]);
         assert_eq!(anywhere.iter().map(short_name).join(" "), "sale api api-faults power-loss restart locks crashes votes wal-cut");
         assert_eq!(names(&[RunsOn::CompatibleStore]).unwrap(), ["verify-kubernetes"]);

@@ -176,7 +176,7 @@ const EXITS: &[CheckName] = &[Logs, Recovery];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_BUGS: [KnownBug; 58] = [
+pub const KNOWN_BUGS: [KnownBug; 59] = [
     bug("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
@@ -461,6 +461,10 @@ pub const KNOWN_BUGS: [KnownBug; 58] = [
         .recognised_by("panic_on_old_backend")
         .leaving(FollowOnFailures::MemberDown)
         .without_canary("it shows in few runs"),
+    // `applySnapshot` of etcdserver/server.go never calls `setAppliedIndex`; see docs/findings/idle-member-refuses-writes.md.
+    bug("etcd/idle-snapshot", "a member that catches up from a snapshot refuses writes until another member takes one", &[Recovery], &[])
+        .needing(&[SeveralMembers])
+        .recognised_by("stale_applied_index"),
     // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such a response, and a note counts them.
     bug(KEYS_WITHOUT_LEASES, "a read of keys only returns no leases", &[Reads], &[])
         .since(&[(7, 0)])

@@ -19,6 +19,8 @@ pub const STOPPING: [&str; 2] = [r#""msg":"server error""#, r#""msg":"received s
 pub const STARTING: &str = r#""msg":"starting an etcd server""#;
 /// A member has replaced its database with a snapshot (`applySnapshot` in `etcdserver/server.go`).
 pub const BACKEND_CLOSING: &str = r#""msg":"closing old backend file""#;
+/// The last message of the same function.
+pub const SNAPSHOT_APPLIED: &str = r#""msg":"applied snapshot""#;
 
 /// A defragmentation whose end is missing from the log would count as interrupted.
 const DEFRAGMENTATION: &str = "defragment";
@@ -36,7 +38,7 @@ pub fn is_harmless(line: &str) -> bool {
 
 /// Whether a line marks a step in a healthy member's life that the checks need to know of.
 pub fn is_milestone(line: &str) -> bool {
-    STOPPING.iter().chain(&[STARTING, BACKEND_CLOSING, DEFRAGMENTATION]).any(|words| line.contains(words))
+    STOPPING.iter().chain(&[STARTING, BACKEND_CLOSING, SNAPSHOT_APPLIED, DEFRAGMENTATION]).any(|words| line.contains(words))
 }
 
 /// Whether a line is certain to mean nothing to the checks.

@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/cluster/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users, elections or scripts: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 91] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 92] = [
     ("conservation", "abandoned_reservation"),
     ("ledger", "unreadable_value"),
     ("refusal", "stopped_selling"),
@@ -83,6 +83,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 91] = [
     ("logs", "recreated_key_compacted"),
     ("recovery", "not_recovered"),
     ("recovery", "stuck_member"),
+    ("recovery", "stale_applied_index"),
     ("replicas", "different_members"),
     ("replicas", "different_auth"),
     ("replicas", "different_alarms"),

@@ -34,7 +34,7 @@ use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::LOG_CUT;
-use ticketcd_history::member_log::{CORRUPTION_WORDS, STARTING, is_routine};
+use ticketcd_history::member_log::{CORRUPTION_WORDS, SNAPSHOT_APPLIED, STARTING, is_routine};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
 use ticketcd_history::run_info::MemberInfo;
@@ -127,6 +127,10 @@ const UNREADABLE_SNAPSHOT: &str = "\"failed to read a snap file\"";
 
 /// The message of a member that does not find itself among the members. `IsLocalMemberLearner` of etcd's membership/cluster.go logs it.
 const REMOVED: &str = "failed to find local ID in cluster members";
+
+/// A member that starts serves no clients until it has published its attributes (`publishV3` of etcd's etcdserver/server.go).
+const PUBLISHING_FAILED: &str = "failed to publish local member to cluster through raft";
+const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
 
 /// The alarm of corrupt data among the errors of a member's status.
 const CORRUPT_ALARM: &str = "CORRUPT";
@@ -248,6 +252,37 @@ pub(super) fn last_lines(end: &End<'_>, member: MemberIndex, until: Nanos) -> Ve
     last
 }
 
+/// A snapshot that a member has finished installing.
+pub(super) struct InstalledSnapshot {
+    pub(super) at: Nanos,
+    /// The line of the member's log that says so.
+    pub(super) line: u64,
+    pub(super) index: u64,
+    /// Whether the same process afterwards refused its own request to publish its attributes, as one of too many requests.
+    pub(super) is_publishing_refused: bool,
+}
+
+/// The snapshots in a member's log. There are none if the log cannot be read.
+pub(super) fn installed_snapshots(end: &End<'_>, member: MemberIndex) -> Vec<InstalledSnapshot> {
+    let mut snapshots: Vec<InstalledSnapshot> = Vec::new();
+    let Some(Ok(log)) = end.info.members.get(member.index()).map(|info| open(end, info)) else { return snapshots };
+    let began = end.info.started.parse().ok();
+    let mut has_restarted = false;
+    for (line, (text, _)) in (1..).zip(read_lines(log).map_while(Result::ok)) {
+        if text.contains(SNAPSHOT_APPLIED) {
+            let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
+            let Some(at) = moment(began, parsed.ts) else { continue };
+            snapshots.push(InstalledSnapshot { at, line, index: parsed.snapshot_index, is_publishing_refused: false });
+            has_restarted = false;
+        } else if text.contains(STARTING) {
+            has_restarted = true;
+        } else if !has_restarted && let Some(snapshot) = snapshots.last_mut() {
+            snapshot.is_publishing_refused |= text.contains(PUBLISHING_FAILED) && text.contains(TOO_MANY_REQUESTS);
+        }
+    }
+    snapshots
+}
+
 fn open(end: &End<'_>, member: &MemberInfo) -> io::Result<impl BufRead + use<>> {
     let missing = || io::Error::new(io::ErrorKind::NotFound, "the file does not exist");
     let (directory, log) = end.directory.zip(member.log.as_deref()).ok_or_else(missing)?;
@@ -291,6 +326,8 @@ struct Line<'line> {
     /// The revision of a key that a read did not find in the database.
     #[serde(rename = "revision-main")]
     revision: Revision,
+    #[serde(rename = "incoming-leader-snapshot-index")]
+    snapshot_index: u64,
 }
 
 impl<'run> Scan<'run> {

@@ -8,6 +8,7 @@
 //! Before the first phase there is no cluster yet: a member that does not start then was started wrongly.
 //! A disaster recovery may lose writes, but only within the limit that `loss_limit` checks.
 
+mod idle_snapshot;
 mod loss_limit;
 mod stuck;
 #[cfg(test)]
@@ -15,6 +16,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use self::idle_snapshot::IdleSnapshots;
 use self::loss_limit::{LossLimit, STALE_SNAPSHOT, SURVIVOR_LOST_WRITES};
 use self::stuck::{How, Stuck, StuckMembers};
 use crate::core::anomalies::{Anomalies, evidence};
@@ -25,6 +27,7 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::etcd::logs::{last_lines, machine_trouble};
 use crate::explain::Explain;
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, Phase};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::ProcessExit;
@@ -39,6 +42,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &CRASHED,
         &NOT_RESTARTED,
         &STUCK_MEMBER,
+        &STALE_APPLIED_INDEX,
         &VOTE_WITHOUT_PROMOTION,
         &PROMOTED_UNSTARTED,
         &ADDED_BEYOND_QUORUM,
@@ -66,6 +70,12 @@ static STUCK_MEMBER: AnomalyKind = AnomalyKind::new(
 )
 .undetectable_if_shared("the processes of the members are not observed")
 .showing(Symptom::NoRecovery);
+static STALE_APPLIED_INDEX: AnomalyKind = AnomalyKind::new(
+    "stale_applied_index",
+    "A member kept its old applied index after it had installed a snapshot in an idle cluster, so it refused writes for at least 2 s, or did not recover.",
+)
+.describing_its_bug("A write through another member ends it. This is etcd/idle-snapshot. You can waive it in a scenario under that name.")
+.undetectable_if_shared("the log files of the members are not available");
 static VOTE_WITHOUT_PROMOTION: AnomalyKind =
     AnomalyKind::new("vote_without_promotion", "The cluster lists a learner as a voting member although nobody promoted it.").with_details(
         "etcd then refuses to promote the learner, so it never votes, and the cluster tolerates fewer failures than it appears to.",
@@ -88,6 +98,7 @@ pub struct Recovery {
     faults: BTreeMap<u32, AfterFault>,
     crashes: Vec<(MemberIndex, Nanos, ProcessExit)>,
     stuck: StuckMembers,
+    idle_snapshots: IdleSnapshots,
     /// New members that had a vote too early.
     voters: Vec<(&'static AnomalyKind, MemberIndex, Nanos)>,
     loss_limit: LossLimit,
@@ -128,8 +139,14 @@ impl Check for Recovery {
             Observation::Event(event) => {
                 self.loss_limit.event(event);
                 self.stuck.observe(event);
+                self.idle_snapshots.observe(event);
             }
-            Observation::Call(invoke, Some(returned)) => self.loss_limit.call(invoke, returned),
+            Observation::Call(invoke, Some(returned)) => {
+                self.loss_limit.call(invoke, returned);
+                if returned.outcome.cause() == Some(Cause::Overload) {
+                    self.idle_snapshots.refused(invoke.member, invoke.sent, returned.done);
+                }
+            }
             _ => {}
         }
         match observation {
@@ -183,7 +200,16 @@ impl Check for Recovery {
         let is_provable = end.info.testbed.members_on_this_host && machine_trouble.is_empty();
         for (&member, stuck) in self.stuck.found.iter().filter(|_| is_provable) {
             let (kind, what) = describe_stuck(member, stuck);
-            violations.add(kind, stuck.until, with_last_lines(end, member, stuck.until, what));
+            match idle_snapshot::explain_stuck(end, member, stuck) {
+                Some(cause) => violations.add(&STALE_APPLIED_INDEX, stuck.until, Anomaly::of_member(member, vec![what, cause])),
+                None => violations.add(kind, stuck.until, with_last_lines(end, member, stuck.until, what)),
+            }
+        }
+        // The times in a log of another machine are not comparable with ours.
+        if end.info.testbed.members_on_this_host {
+            for (member, at, what) in self.idle_snapshots.refusals(end) {
+                violations.add(&STALE_APPLIED_INDEX, at, Anomaly::of_member(member, vec![what]));
+            }
         }
         for &(kind, member, at) in &self.voters {
             let what = if *kind == PROMOTED_UNSTARTED {

@@ -34,6 +34,10 @@ pub(super) struct Stuck {
     pub(super) since: Nanos,
     /// When the run gave up.
     pub(super) until: Nanos,
+    /// When its process was started.
+    pub(super) started: Nanos,
+    /// The highest applied index of any member when the run gave up.
+    pub(super) cluster_index: u64,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -48,6 +52,7 @@ pub(super) enum How {
 #[derive(Default)]
 struct Health {
     is_running: bool,
+    started: Nanos,
     /// When it was started, last applied an entry, or last had all that the others had.
     last_well: Nanos,
     /// When it last failed to respond, or had no leader.
@@ -71,7 +76,7 @@ impl StuckMembers {
                     self.give_up(*at);
                 }
                 let is_running = matches!(change, MemberChange::Started { .. });
-                self.members.insert(*member, Health { is_running, last_well: *at, ..Health::default() });
+                self.members.insert(*member, Health { is_running, started: *at, last_well: *at, ..Health::default() });
             }
             Event::Sample(sample) => self.sample(sample),
             Event::Fault(fault) => self.fault(fault),
@@ -81,12 +86,16 @@ impl StuckMembers {
         }
     }
 
+    fn highest_index(&self) -> u64 {
+        self.members.values().filter_map(Health::applied_index).max().unwrap_or(0)
+    }
+
     fn sample(&mut self, sample: &MemberSample) {
         if sample.at.saturating_sub(self.last_sample) > SAMPLE_GAP_MAX {
             self.last_healed = sample.at;
         }
         self.last_sample = self.last_sample.max(sample.at);
-        let highest_index = self.members.values().filter_map(Health::applied_index).max().unwrap_or(0);
+        let highest_index = self.highest_index();
         let health = self.members.entry(sample.member).or_default();
         let Some(status) = &sample.status else {
             health.last_unwell = Some(sample.at);
@@ -124,12 +133,13 @@ impl StuckMembers {
         if !is_watching || !self.in_force.is_empty() || !is_long_ago(self.last_slow_sample) {
             return;
         }
+        let cluster_index = self.highest_index();
         for (member, health) in self.members.iter().filter(|(_, health)| health.is_running) {
             let since = health.last_well.max(self.last_healed);
             let others = self.members.iter().filter(|(other, _)| *other != member).map(|(_, other)| other);
             let has_quorum = others.filter(is_healthy).count() > self.members.len() / 2;
             if has_quorum && now.saturating_sub(since) >= RECOVERY_MAX {
-                self.found.entry(*member).or_insert(Stuck { how: health.state, since, until: now });
+                self.found.entry(*member).or_insert(Stuck { how: health.state, since, until: now, started: health.started, cluster_index });
             }
         }
     }

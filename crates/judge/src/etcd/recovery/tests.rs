@@ -3,9 +3,12 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::MemberIndex;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, MemberStatus, Phase, PhaseBegan};
 use ticketcd_history::fault::{FaultEffect, HealthGap, NotRecovered};
 use ticketcd_history::member::ProcessExit;
+use ticketcd_history::request::{Put, Request};
 
 const M2: MemberIndex = MemberIndex(1);
 
@@ -94,6 +97,10 @@ fn a_cluster_that_does_not_come_back_is_reported_and_is_unknown() {
 
 /// m2 is started after a fault, and the cluster is given up a minute later.
 fn silent_after_start(edit: impl FnOnce(&mut Vec<Event>)) -> Finding {
+    judge(&record_silent_after_start(edit))
+}
+
+fn record_silent_after_start(edit: impl FnOnce(&mut Vec<Event>)) -> Record {
     let mut record = killed_and_healed(true);
     let end = record.events.pop().unwrap();
     let started = MemberEvent { member: M2, at: RECOVERY_MAX, change: MemberChange::Started { incarnation: 2, pid: 7 } };
@@ -109,7 +116,7 @@ fn silent_after_start(edit: impl FnOnce(&mut Vec<Event>)) -> Finding {
     let stage = FaultStage::NotRecovered { actions: Vec::new(), reason };
     record.events.extend([Event::Fault(FaultEvent { fault: 0, at: 2 * RECOVERY_MAX, stage }), end]);
     record.info.testbed.members_on_this_host = true;
-    judge(&record)
+    record
 }
 
 #[test]
@@ -176,6 +183,103 @@ fn a_member_that_stays_dead_beside_a_healthy_quorum_is_a_violation() {
         assert_eq!(beside_a_quorum(false, 2_000_000_000, dead).anomalies, [], "the machine is slow");
     }
     assert_eq!(beside_a_quorum(false, 1, |applied| Some(applied / 20)).anomalies, [], "it is slow, but alive");
+}
+
+const SECOND: u64 = 1_000_000_000;
+
+/// The applied index of the members that have missed nothing.
+const CLUSTER_INDEX: u64 = 9_000;
+
+fn snapshot_applied(second: u64, index: u64) -> String {
+    let ts = format!("2026-01-01T00:{:02}:{:02}Z", second / 60, second % 60);
+    format!(r#"{{"level":"info","ts":"{ts}","msg":"applied snapshot","incoming-leader-snapshot-index":{index}}}"#)
+}
+
+/// The kinds of anomalies in a run in which m2 logged these lines, each with its known bug.
+fn found_with_log(record: &Record, lines: &[&str]) -> Vec<String> {
+    let mut info = record.info.clone();
+    "2026-01-01T00:00:00Z".clone_into(&mut info.started);
+    info.members[M2.index()].log = Some("m2.log".to_owned());
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("m2.log"), lines.join("\n")).unwrap();
+    let mut judge = Judge::new(&info, vec![Box::new(Recovery::default())]);
+    record.events.iter().for_each(|event| judge.observe(event));
+    let finding = judge.finish(Some(directory.path())).findings.into_iter().find(|finding| finding.name == "recovery").unwrap();
+    finding.anomalies.into_iter().map(|group| group.known_bug.unwrap_or(group.kind)).collect()
+}
+
+/// Gives every sample of the other members the index that they stay at.
+fn make_idle(events: &mut [Event]) {
+    for event in events {
+        if let Event::Sample(MemberSample { member, status: Some(status), .. }) = event
+            && *member != M2
+        {
+            status.applied_index = CLUSTER_INDEX;
+        }
+    }
+}
+
+/// m2 stays at applied index 8, and fails a write with `error` in each of these seconds.
+fn refusing(seconds: u32, error: &str, index_of_others: fn(u32) -> u64) -> Record {
+    let mut record = Simulation::new(&Shape::default()).cut();
+    for second in 1..=10 {
+        let at = u64::from(second) * SECOND;
+        for member in (0..3).map(MemberIndex) {
+            let applied_index = if member == M2 { 8 } else { index_of_others(second) };
+            let status = Some(MemberStatus { leader_id: 1, applied_index, ..MemberStatus::default() });
+            record.events.push(Event::Sample(MemberSample { member, at, status, took: 1 }));
+        }
+        if second <= seconds {
+            let id = CallId { worker: 99, sequence: second };
+            let request = Request::Put(Put::default());
+            let outcome = CallOutcome::Refused { code: "ResourceExhausted".to_owned(), message: format!("etcdserver: {error}") };
+            record.events.push(Event::Invoke(Invoke { id, member: M2, sent: at, purpose: Purpose::Barrier, orders: Vec::new(), request }));
+            record.events.push(Event::Return(Return { id, done: at + 1, outcome, retried: false }));
+        }
+    }
+    record.info.testbed.members_on_this_host = true;
+    record
+}
+
+#[test]
+fn refused_writes_are_the_known_bug_only_after_a_snapshot_in_an_idle_cluster() {
+    let idle: fn(u32) -> u64 = |_| CLUSTER_INDEX;
+    let installed = snapshot_applied(1, CLUSTER_INDEX);
+    let refused = refusing(6, "too many requests", idle);
+    assert_eq!(found_with_log(&refused, &[&installed]), ["etcd/idle-snapshot"]);
+
+    let nothing = [""; 0];
+    assert_eq!(found_with_log(&refused, &[]), nothing, "it has no snapshot");
+    assert_eq!(found_with_log(&refused, &[&snapshot_applied(5, CLUSTER_INDEX)]), nothing, "it was still installing");
+    assert_eq!(found_with_log(&refused, &[&snapshot_applied(1, CLUSTER_INDEX - 1)]), nothing, "it has an entry to apply");
+    assert_eq!(found_with_log(&refusing(2, "too many requests", idle), &[&installed]), nothing, "it was brief");
+    assert_eq!(found_with_log(&refusing(6, "no leader", idle), &[&installed]), nothing, "it had another reason");
+    let busy = refusing(6, "too many requests", |second| CLUSTER_INDEX + u64::from(second) - 1);
+    assert_eq!(found_with_log(&busy, &[&installed]), nothing, "the cluster went on");
+}
+
+#[test]
+fn a_silent_member_has_the_known_bug_only_if_it_refused_to_publish_after_the_last_entry() {
+    let record = record_silent_after_start(|events| make_idle(events));
+    let installed = snapshot_applied(61, CLUSTER_INDEX);
+    let refused =
+        r#"{"level":"warn","msg":"failed to publish local member to cluster through raft","error":"etcdserver: too many requests"}"#;
+    assert_eq!(found_with_log(&record, &[&installed, refused]), ["etcd/idle-snapshot", "not_recovered"]);
+
+    let timed_out = refused.replace("too many requests", "request timed out");
+    let older = snapshot_applied(61, CLUSTER_INDEX - 1);
+    let before_start = snapshot_applied(59, CLUSTER_INDEX);
+    for log in [[installed.as_str(), &timed_out], [refused, &installed], [&older, refused], [&before_start, refused]] {
+        assert_eq!(found_with_log(&record, &log), ["not_restarted", "not_recovered"], "{log:?}");
+    }
+}
+
+#[test]
+fn a_member_that_applies_nothing_after_a_snapshot_has_the_known_bug_only_if_there_is_nothing_to_apply() {
+    let mut record = record_beside_a_quorum(false, 1, |_| Some(100));
+    assert_eq!(found_with_log(&record, &[&snapshot_applied(2, 102)]), ["stuck_member"]);
+    make_idle(&mut record.events);
+    assert_eq!(found_with_log(&record, &[&snapshot_applied(2, CLUSTER_INDEX)]), ["etcd/idle-snapshot"]);
 }
 
 #[test]
