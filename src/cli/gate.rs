@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fs;
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
@@ -16,7 +16,7 @@ use ticketcd_report::comparison::{self, Comparison, Gate, GateRule, Run, gate_pa
 use ticketcd_report::gate_page::COMPARISON;
 use ticketcd_report::matrix::{GatePlan, MATRIX, MatrixResult, MatrixRow, VariantResult};
 use ticketcd_report::numbers::seconds;
-use ticketcd_report::{PAGE, RunVerdict};
+use ticketcd_report::{PAGE, RunVerdict, read_matrix};
 
 use super::check::rebuild;
 use super::ending::record_failure;
@@ -93,6 +93,12 @@ impl PairedPlan {
     }
 }
 
+/// Whether a directory holds a gate whose sides are two builds of etcd.
+pub(super) fn compares_builds(directory: &Path) -> bool {
+    let varies_etcd = |variant: &VariantResult| variant.settings.iter().any(|setting| setting.key == "cluster.etcd");
+    read_matrix(directory).is_some_and(|matrix| matrix.gate.is_some() && matrix.variants.iter().any(varies_etcd))
+}
+
 pub(super) async fn run_pairs(plan: PairedPlan, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
     let began = Instant::now();
     let PairedPlan { mut runs, variants, gate } = plan;
@@ -119,10 +125,10 @@ pub(super) async fn run_pairs(plan: PairedPlan, flags: &RunFlags, judged: &Judge
         flags,
     };
     let ended = run_suite(&mut pairs, 1, &interrupted).await;
-    if interrupted.is_cancelled() && (pairs.wants_more() || !pairs.pending.is_empty()) {
-        pairs.matrix.interrupt();
-    }
-    let ended = ended.and(save(&pairs.matrix, &pairs.directory));
+    let is_unfinished = pairs.wants_more() || !pairs.pending.is_empty();
+    pairs.matrix.interrupted |= interrupted.is_cancelled() && is_unfinished;
+    let concluded = if ended.is_err() || pairs.matrix.interrupted { pairs.cut_short() } else { save(&pairs.matrix, &pairs.directory) };
+    let ended = ended.and(concluded);
     let exit = pairs.exit();
     keep_violation(exit, ended).and_then(|()| pairs.print(judged)).inspect_err(record_failure(&pairs.directory))?;
     Ok(exit)
@@ -176,14 +182,8 @@ impl Suite for Pairs<'_> {
         if result.verdict != RunVerdict::Pass {
             note_run(&finished, false);
         }
-        let read = comparison::read(std::slice::from_ref(&finished.directory), &rebuild).map_err(Failure::usage)?;
-        self.finished[side].extend(read.into_iter().map(Run::named_within_matrix));
-        let [baseline, candidate] = &self.finished;
-        if !baseline.is_empty() && !candidate.is_empty() {
-            let compared = comparison::compare_gated(baseline, candidate, &[], false, Some(&self.gate.rule));
-            let refused = |reasons: Vec<_>| Failure::NotCarriedOut(format!("the runs are not comparable: {}", reasons.iter().join("; ")));
-            self.comparison = Some(compared.map_err(refused)?);
-        }
+        self.finished[side].extend(read(&[finished.directory])?);
+        self.compare()?;
         if let Some(comparison) = self.comparison.as_ref().filter(|_| self.pending.is_empty()) {
             self.longest_pair = self.longest_pair.max(self.pair_began.elapsed());
             let elapsed = seconds(self.began.elapsed().as_secs_f64());
@@ -193,7 +193,33 @@ impl Suite for Pairs<'_> {
     }
 }
 
+fn read(directories: &[PathBuf]) -> Result<Vec<Run>, Failure> {
+    let runs = comparison::read(directories, &rebuild).map_err(|error| Failure::NotCarriedOut(error.to_string()))?;
+    Ok(runs.into_iter().map(Run::named_within_matrix).collect())
+}
+
 impl Pairs<'_> {
+    fn compare(&mut self) -> Result<(), Failure> {
+        let [baseline, candidate] = &self.finished;
+        if !baseline.is_empty() && !candidate.is_empty() {
+            let compared = comparison::compare_gated(baseline, candidate, &[], false, Some(&self.gate.rule));
+            let refused = |reasons: Vec<_>| Failure::NotCarriedOut(format!("the runs are not comparable: {}", reasons.iter().join("; ")));
+            self.comparison = Some(compared.map_err(refused)?);
+        }
+        Ok(())
+    }
+
+    /// Records that pairs are missing, so that neither this command nor a later one takes the runs for a pass.
+    fn cut_short(&mut self) -> Result<(), Failure> {
+        self.matrix.not_run.push("further pairs".to_owned());
+        save(&self.matrix, &self.directory)?;
+        for (runs, side) in self.finished.iter_mut().zip(SIDES) {
+            let rows = self.matrix.rows.iter().filter(|row| row.variant == side);
+            *runs = read(&rows.map(|row| self.directory.join(&row.directory)).collect_vec())?;
+        }
+        self.compare()
+    }
+
     fn gate(&self) -> Option<&Gate> {
         self.comparison.as_ref()?.gate.as_ref()
     }

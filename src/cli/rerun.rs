@@ -66,6 +66,11 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
             let reason = "--until-violation repeats a single run; pass the directory of the run that failed, which is inside the matrix";
             return Err(recorded::refusal("rerun", directory, reason));
         }
+        if args.etcd.is_some() && variant.is_none() && gate::compares_builds(matrix) {
+            let reason =
+                "--etcd would replace both builds of its gate; repeat the `run --gate` command with the new build as the candidate";
+            return Err(recorded::refusal("rerun", directory, reason));
+        }
         let (mut recorded, mut runs) = matrix::replan(matrix, variant, args.etcd, args.consent).await?;
         for run in &mut runs {
             // The series adds the note again, with the factor that it uses.

@@ -80,7 +80,6 @@ const EXAMPLES: &[(&str, &[Example])] = &[
                 "Send 500 puts and reads per second, and fail if puts are too slow",
                 "ticketcd run kv --rate 500 --objective 'put.response.p99 below 50ms'",
             ),
-            ("Fail if a new build is more than 15% slower than the old one", "ticketcd run kv --duration 2s --etcd ./old,./new --gate 15%"),
         ],
     ),
     (

@@ -1,4 +1,4 @@
-//! Whether one side's runs lie above another's, and by how much. Matrices, comparisons and gates all ask here, so they cannot disagree.
+//! Whether one side's runs lie above another's, and by how much. Matrices, comparisons and gates all ask here.
 //!
 //! Each run gives one figure, because the seconds of a run are far more alike than two runs are. Figures are compared by their
 //! logarithms if they can be, because a slow machine multiplies a time instead of adding to it.
@@ -168,9 +168,9 @@ fn independent_margin(one: &[f64], other: &[f64], error: f64) -> Option<f64> {
     let freedom = runs + other_runs - 2.0;
     let pooled = (variance * (runs - 1.0) + other_variance * (other_runs - 1.0)) / freedom;
     let margin = student(freedom, error)? * (pooled * (1.0 / runs + 1.0 / other_runs)).sqrt();
-    // Pooling lets many steady runs outvote a few noisy ones, which Welch's t does not. Between sides of one size the errors are equal.
+    // Pooling lets steady runs vouch for noisy ones, which Welch's t does not.
     let [part, other_part] = [variance / runs, other_variance / other_runs];
-    if one.len() != other.len() && part + other_part > 0.0 {
+    if part + other_part > 0.0 {
         let freedom = (part + other_part).powi(2) / (part.powi(2) / (runs - 1.0) + other_part.powi(2) / (other_runs - 1.0));
         return Some(margin.max(student(freedom, error)? * (part + other_part).sqrt()));
     }

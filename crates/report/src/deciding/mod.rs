@@ -10,6 +10,7 @@ pub mod decide;
 pub(crate) mod estimate;
 pub mod expectation;
 pub mod flaws;
+mod gate_rule;
 pub(crate) mod long_run;
 pub(crate) mod matrix;
 mod objective_result;

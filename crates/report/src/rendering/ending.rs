@@ -10,6 +10,7 @@ use crate::deciding::decide::unmet;
 use crate::deciding::expectation::Expectation;
 use crate::deciding::result::RunVerdict;
 use crate::facts::Facts;
+use crate::numbers::counted;
 use crate::rendering::document::{self, Block};
 use crate::rendering::junit;
 use crate::table::{BAD, DOUBTFUL, GOOD};
@@ -59,6 +60,11 @@ impl Ending {
 
     pub fn as_expected(expected: &Expectation) -> Self {
         Self { outcome: CommandOutcome::Passed, reasons: vec![format!("ended as expected: {expected}")] }
+    }
+
+    pub(crate) fn interrupted_after(runs: usize) -> Self {
+        let reason = format!("The command was interrupted after {}.", counted(runs as u64, "run"));
+        Self { outcome: CommandOutcome::Interrupted, reasons: vec![reason] }
     }
 
     pub fn aborted(error: &dyn std::error::Error) -> Self {

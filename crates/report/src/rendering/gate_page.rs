@@ -4,16 +4,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use itertools::Itertools as _;
+use quick_junit::TestSuite;
 use ticketcd_base::printable;
 
 use crate::deciding::build::ReportError;
 use crate::deciding::matrix::MatrixResult;
+use crate::deciding::result::RunVerdict;
 use crate::deciding::stored::{Rebuild, is_plain_name};
-use crate::facts::StoredRun;
 use crate::rendering::comparison::{self, Comparison, GateOutcome, Run};
+use crate::rendering::ending::Ending;
 use crate::rendering::files::{JUNIT, PAGE, SUMMARY, write_file, write_html};
 use crate::rendering::junit;
-use crate::rendering::matrix_page::{interruption, junit_suites};
 
 /// The file that has the decision for programs, in the shape of `compare --json`.
 pub const COMPARISON: &str = "comparison.json";
@@ -22,7 +23,7 @@ pub const COMPARISON: &str = "comparison.json";
 pub(super) fn write(
     directory: &Path,
     matrix: &MatrixResult,
-    runs: &[Option<StoredRun>],
+    suites_of_runs: Vec<TestSuite>,
     rebuild: Rebuild<'_>,
 ) -> Result<Option<PathBuf>, ReportError> {
     let failed = |reason: String| ReportError::File { path: directory.to_owned(), error: io::Error::other(reason) };
@@ -45,10 +46,10 @@ pub(super) fn write(
 
     // A baseline may have the bug that the candidate fixes.
     let excuse = |suite| if gate.outcome == GateOutcome::Passed { junit::excused(suite, "does not affect the gate") } else { suite };
-    let suites =
-        [comparison::junit_suite(gate, &shown)].into_iter().chain(junit_suites(matrix, runs).into_iter().map(excuse)).collect_vec();
-    let ending = matrix.interrupted.then(|| interruption(matrix));
-    let summary = ending.iter().map(|ending| ending.markdown()).chain([comparison::markdown(&shown)]).join("");
+    let suites = [comparison::junit_suite(gate, &shown)].into_iter().chain(suites_of_runs.into_iter().map(excuse)).collect_vec();
+    let ending =
+        (matrix.interrupted && gate.exit_code != RunVerdict::Violation.exit_code()).then(|| Ending::interrupted_after(matrix.rows.len()));
+    let summary = ending.iter().map(Ending::markdown).chain([comparison::markdown(&shown)]).join("");
     let junit = match ending {
         Some(ending) => ending.junit_with(suites),
         None => junit::xml(suites),

@@ -45,7 +45,9 @@ struct VerificationPage<'matrix> {
 pub fn write_page(directory: &Path, rebuild: Rebuild<'_>) -> Result<PathBuf, ReportError> {
     let unreadable = |error| ReportError::File { path: directory.to_owned(), error: std::io::Error::other(error) };
     let (matrix, runs) = StoredRun::of_matrix(directory, rebuild).map_err(unreadable)?;
-    if let Some(page) = gate_page::write(directory, &matrix, &runs, rebuild)? {
+    if matrix.gate.is_some()
+        && let Some(page) = gate_page::write(directory, &matrix, junit_suites(&matrix, &runs), rebuild)?
+    {
         return Ok(page);
     }
     write_junit(directory, &matrix, &runs)?;
@@ -90,15 +92,10 @@ pub(crate) fn junit_suites(matrix: &MatrixResult, runs: &[Option<StoredRun>]) ->
 /// Why a matrix does not pass, if no single run may show that: Ctrl-C can come between two runs, and `verify` needs runs that are whole.
 fn ending(matrix: &MatrixResult) -> Option<Ending> {
     if matrix.exit_code() == INTERRUPTED {
-        return Some(interruption(matrix));
+        return Some(Ending::interrupted_after(matrix.rows.len()));
     }
     let verification = matrix.verification.as_ref().filter(|verification| verification.verdict == RunVerdict::Unknown)?;
     Some(Ending { outcome: CommandOutcome::Unknown, reasons: verification.sentences(matrix) })
-}
-
-pub(super) fn interruption(matrix: &MatrixResult) -> Ending {
-    let reason = format!("The command was interrupted after {}.", counted(matrix.rows.len() as u64, "run"));
-    Ending { outcome: CommandOutcome::Interrupted, reasons: vec![reason] }
 }
 
 fn write_junit(directory: &Path, matrix: &MatrixResult, runs: &[Option<StoredRun>]) -> Result<(), ReportError> {

@@ -16,6 +16,9 @@ const MOVE_MIN: f64 = 0.1;
 /// growth, on a logarithmic scale.
 const SHARE_OF_LARGEST: f64 = 0.5;
 
+/// CPU time is blamed only if its growth per operation accounts for this much of the lost rate, on the same scale.
+const CPU_SHARE_OF_LOSS: f64 = 0.75;
+
 /// A figure of the members that can explain a change in speed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Clue {
@@ -138,11 +141,12 @@ pub(super) fn clues(baseline: &Side, candidate: &Side) -> Vec<Clue> {
 
 /// What the clues blame for a slower candidate, the most likely first.
 pub(super) fn suspects(clues: &[Clue], baseline: &Side, candidate: &Side) -> Vec<Suspect> {
-    // Members that wait for something spread their idle work over fewer operations, so each seems to cost more. But they use less in all.
-    let are_waiting = estimate(baseline, candidate, processors).is_some_and(|used| used.after < used.before * (1.0 - MOVE_MIN));
+    // Members that wait for something spread their idle work over fewer operations, so each seems to cost a little more.
+    let rate = estimate(baseline, candidate, |run| Some(run.figure(Metric::OperationsPerSecond)?.value));
+    let lost_rate = rate.map_or(0.0, |rate| (rate.before / rate.after).ln());
     let grown = clues.iter().filter(|clue| clue.has_moved && clue.growth() > 0.0);
     let blamed = grown.filter_map(|clue| Some((clue.kind.suspect()?, clue.growth())));
-    let blamed = blamed.filter(|(suspect, _)| *suspect != Suspect::Cpu || !are_waiting);
+    let blamed = blamed.filter(|(suspect, growth)| *suspect != Suspect::Cpu || *growth >= CPU_SHARE_OF_LOSS * lost_rate);
     // Every time that a member measures includes its wait for a processor, so whatever grew less than its CPU time may only follow from that.
     let blamed = blamed.take_while_inclusive(|(suspect, _)| *suspect != Suspect::Cpu).collect_vec();
     let largest = blamed.first().map_or(0.0, |(_, growth)| *growth);

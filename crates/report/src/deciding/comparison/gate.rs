@@ -15,7 +15,7 @@ use ticketcd_base::settings::metric::Metric;
 use super::measures::{Measure, measures};
 use super::side::{Run, Side};
 use super::worsening::Worsening;
-use super::{Comparison, Difference, MetricChange, Subject, metric_of, pairs};
+use super::{Comparison, Difference, GateRule, MetricChange, Subject, metric_of, pairs};
 use crate::deciding::estimate::{REPETITIONS_MIN, SPREAD_OF_RUNS};
 use crate::deciding::matrix::{LEADER_SHARE_DIFFERENCE_MAX, leader_share, places_leader};
 use crate::deciding::result::RunVerdict;
@@ -26,26 +26,6 @@ use crate::measuring::settling::SteadyState;
 
 /// A kind of operation that the baseline's runs made less often than this may be missing from a candidate's run by chance.
 const OPERATIONS_MIN: u64 = 10;
-
-/// However few operations the baseline failed, the candidate's share of failures may be this much higher.
-const FAILED_SHARE_SLACK: f64 = 0.01;
-
-/// What a gate demands of a candidate.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct GateRule {
-    /// The share by which a metric may become worse.
-    pub threshold: f64,
-    /// The names of the gated metrics. If there are none, every metric is gated.
-    pub metrics: Vec<String>,
-}
-
-impl GateRule {
-    /// By how much the share of failed operations may grow from the baseline's. A threshold that was chosen for a latency, such as
-    /// 40%, would let a candidate fail that share of its operations, so it applies to the baseline's failures instead.
-    pub(crate) fn failed_share_threshold(&self, baseline: f64) -> f64 {
-        (self.threshold * baseline).max(FAILED_SHARE_SLACK).min(self.threshold)
-    }
-}
 
 /// What a gate decided, and why.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -267,7 +247,7 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, evidence: &Evidence) 
                 let (outcome, reason) = pairs::judge_main(change, rule.threshold);
                 (Some(outcome), reason)
             } else {
-                pairs::judge_other(change, rule.threshold)
+                pairs::judge_other(change, measure.map_or(0.0, |measure| measure.share_of_pairs_beyond(rule.threshold)), rule.threshold)
             }
         };
         let [failed_before, fails_now] = [baseline, candidate].map(|side| side.iter().any(|run| has_mostly_failed(run, metric)));
@@ -332,7 +312,9 @@ fn vanished(comparison: &Comparison, baseline: &Side, candidate: &Side) -> Vec<S
     };
     let of_baseline = measures(baseline, baseline, &[]).into_iter().map(|measure| measure.metric);
     let is_lacking = |metric: Metric| candidate.iter().any(|run| run.figure(metric).is_none());
-    let lacking = of_baseline.filter(|metric| is_lacking(*metric) && is_common(*metric));
+    // Pairs are judged by what the clients got, and a short run on a busy machine may lack the members' figures.
+    let is_judged = |metric: Metric| comparison.pairs.is_none() || !matches!(metric, Metric::Members(_));
+    let lacking = of_baseline.filter(|metric| is_judged(*metric) && is_lacking(*metric) && is_common(*metric));
     lacking.map(|metric| metric.to_string()).collect()
 }
 
@@ -363,7 +345,7 @@ fn is_suspect(measure: Option<&Measure>, rule: &GateRule) -> bool {
 fn judge(change: &MetricChange, rule: &GateRule, is_required: bool, is_suspect: bool) -> (Option<GateOutcome>, GateReason) {
     let is_beyond = |share: f64| change.worsening(share) > rule.threshold;
     let may_be_worse = change.may_be_worse();
-    let may_be_better = if change.more_is_better { change.candidate_is_lower_bound } else { change.baseline_is_lower_bound };
+    let may_be_better = change.may_be_better();
     let (passed, undecided) = (Some(GateOutcome::Passed), Some(GateOutcome::Undecided));
     match change.runs_needed {
         _ if is_suspect && !is_beyond(change.change) => (undecided, GateReason::UnevenRuns),

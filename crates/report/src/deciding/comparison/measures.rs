@@ -16,8 +16,11 @@ use crate::measuring::figures::{COSTS, FAULTS_MAX};
 /// The percentiles of latency that are compared. The 99.9th needs more operations than most runs have.
 const PERCENTILES: [Statistic; 3] = [Statistic::P50, Statistic::P95, Statistic::P99];
 
-/// Two rates that both count fewer operations than this often differ by a fifth by chance alone.
-const COUNTED_MIN: u64 = 200;
+/// Rates and medians of fewer operations than this often differ by a fifth by chance alone.
+const OPERATIONS_MIN: f64 = 200.0;
+
+/// The same for a percentile with fewer operations beyond it.
+const BEYOND_PERCENTILE_MIN: f64 = 10.0;
 
 /// The harms that no latency of purchases shows. They are compared if any run had them, and the other outcomes only if they are named.
 const HARMS: [FateMetric; 5] = [
@@ -50,9 +53,14 @@ impl Measure {
             sides_of(baseline, candidate, |run| run.result.figures.get(metric, &phase).filter(is_comparable).map(Figure::compared_value))?;
         let figures = [baseline, candidate].map(|side| side.iter().filter_map(|run| run.result.figures.get(metric, &phase)).collect_vec());
         let all = || figures.iter().flatten();
-        let counts_little =
-            |figure: &&Figure| figure.unit == Unit::PerSecond && figure.samples.is_some_and(|counted| counted < COUNTED_MIN);
-        let is_thin = all().any(|figure| figure.is_uncertain) || all().all(counts_little);
+        let is_below = |figure: &Figure, needed: f64| figure.samples.is_some_and(|samples| (samples as f64) < needed);
+        let is_thin = match metric {
+            Metric::Latency { statistic, .. } => {
+                let needed = statistic.quantile().map_or(0.0, |quantile| BEYOND_PERCENTILE_MIN / (1.0 - quantile)).max(OPERATIONS_MIN);
+                all().any(|figure| is_below(figure, needed))
+            }
+            _ => metric.unit() == Unit::PerSecond && all().all(|figure| is_below(figure, OPERATIONS_MIN)),
+        };
         let are_lower_bounds = figures.each_ref().map(|side| side.iter().any(|figure| figure.is_open_ended()));
         Some(Self { metric, fault, sides, are_lower_bounds, is_thin })
     }
@@ -64,6 +72,14 @@ impl Measure {
 
     pub(super) fn name(&self) -> String {
         self.fault.map_or_else(|| self.metric.to_string(), |fault| format!("{} during fault {}", self.metric, fault + 1))
+    }
+
+    /// The share of the pairs in which the candidate was worse by more than the threshold.
+    pub(super) fn share_of_pairs_beyond(&self, threshold: f64) -> f64 {
+        let sign = if self.metric.is_more_better() { -1.0 } else { 1.0 };
+        let [baseline, candidate] = &self.sides.figures;
+        let changes = baseline.iter().zip(candidate).filter_map(|(before, after)| relative(self.metric, *before, *after));
+        changes.filter(|change| sign * change > threshold).count() as f64 / self.sides.runs() as f64
     }
 
     /// The change with its interval. None if the baseline has nothing that a change could be a share of.

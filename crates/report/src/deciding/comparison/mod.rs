@@ -22,17 +22,19 @@ use ticketcd_base::settings::metric::{Metric, Unit};
 
 use self::measures::{Measure, measures};
 use crate::deciding::estimate::{REPETITIONS_MIN, Role, SPREAD_OF_RUNS, pairs_min};
+use crate::deciding::matrix::VariedSetting;
 use crate::deciding::matrix::criteria::{criteria, gated_in_pairs};
 use crate::deciding::matrix::variants::Variant;
 
+pub use crate::deciding::gate_rule::GateRule;
 pub use clues::{Clue, ClueKind, Suspect};
 pub use comparable::{Difference, Mismatch, Subject};
-pub use gate::{Gate, GateCheck, GateOutcome, GateReason, GateRule, GateSubject};
+pub use gate::{Gate, GateCheck, GateOutcome, GateReason, GateSubject};
 pub use intended::{etcd_flag, settings_to_accept};
 pub use side::{ComparedRun, Run, Side, SideError, read};
 
 /// Version of the shape of a comparison as JSON. It grows when a field changes its meaning or goes; new fields may come any time.
-pub const SCHEMA_VERSION: u32 = 1;
+pub const SCHEMA_VERSION: u32 = 2;
 
 /// What two sets of runs have to say about each other.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -51,7 +53,7 @@ pub struct Comparison {
     /// How many pairs the runs form, if `run --gate` made them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pairs: Option<usize>,
-    /// The least probability with which all confidence intervals together contain the true change.
+    /// The least probability with which all intervals together contain the true change, if there are enough runs for intervals.
     pub confidence: f64,
     /// Changes that are smaller than this share are inconclusive, whatever the interval.
     pub smallest_change: f64,
@@ -148,6 +150,11 @@ impl MetricChange {
         if self.more_is_better { self.baseline_is_lower_bound } else { self.candidate_is_lower_bound }
     }
 
+    /// Whether a lower bound may hide that it is better.
+    fn may_be_better(&self) -> bool {
+        if self.more_is_better { self.candidate_is_lower_bound } else { self.baseline_is_lower_bound }
+    }
+
     /// Whether it describes what clients got. The members' resources don't, and they also grow when a faster run gets more done.
     pub(crate) fn is_of_load(&self) -> bool {
         !matches!(self.of(), Some(Metric::Members(_)))
@@ -202,7 +209,7 @@ pub(crate) fn decide(
     let smallest_change = if runs_min < REPETITIONS_MIN && pairs.is_none() { SPREAD_OF_RUNS } else { 0.0 };
     let [baseline_runs, candidate_runs] = [baseline, candidate].map(|side| side::described(side, pairs.is_some()));
     let named = rule.map_or(&[][..], |rule| &rule.metrics);
-    let variants = [&baseline_runs, &candidate_runs].map(|runs| variant("", runs));
+    let variants = variants(&differences, &baseline_runs, &candidate_runs);
     let main = if named.is_empty() { main_metrics(&variants, pairs.is_some()) } else { named.to_vec() };
     let measures = measures(baseline, candidate, &main);
     // Every gate judges the failures, and a gate over pairs must be able to do so as soon as it can pass.
@@ -235,9 +242,21 @@ pub(crate) fn decide(
     Ok(comparison)
 }
 
-/// A side as a matrix would show it.
-pub(crate) fn variant<'a>(id: &'a str, runs: &'a [ComparedRun]) -> Variant<'a> {
-    Variant { id, settings: Vec::new(), runs: runs.iter().filter_map(|run| run.row.as_ref()).collect() }
+/// The baseline and the candidate as the variants of a matrix, with the settings that they differ in.
+pub(crate) fn variants<'a>(differences: &[Difference], baseline: &'a [ComparedRun], candidate: &'a [ComparedRun]) -> [Variant<'a>; 2] {
+    let setting = |difference: &Difference, side: usize| {
+        let key = match (difference.subject, difference.key.as_str()) {
+            (Subject::Etcd, "version") => "etcd",
+            (Subject::Etcd, _) => return None,
+            (_, key) => key,
+        };
+        Some(VariedSetting { key: key.to_owned(), value: difference.values()[side].to_owned() })
+    };
+    [(0, "baseline", baseline), (1, "candidate", candidate)].map(|(side, id, runs)| Variant {
+        id,
+        settings: differences.iter().filter_map(|difference| setting(difference, side)).collect(),
+        runs: runs.iter().filter_map(|run| run.row.as_ref()).collect(),
+    })
 }
 
 /// The names of the metrics that say which side is faster, unless the user has chosen others.

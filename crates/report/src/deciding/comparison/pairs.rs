@@ -11,35 +11,47 @@ mod tests;
 use super::gate::GateOutcome::{Failed, Passed, Undecided};
 use super::{ChangeOutcome, Gate, GateCheck, GateOutcome, GateReason, GateSubject, MetricChange};
 
+const MOST_PAIRS: f64 = 0.75;
+
 /// Judges a metric that the gate must show to be acceptable.
 pub(super) fn judge_main(change: &MetricChange, threshold: f64) -> (GateOutcome, GateReason) {
     let worsening = change.worsening(change.change);
     let at_worst = change.worsening(change.low).max(change.worsening(change.high));
+    // No rate can fall by 100%, so ruling that out shows nothing.
+    let rules_out_twice = at_worst < 2.0 * threshold && (!change.more_is_better || 2.0 * threshold < 1.0);
     match change.runs_needed {
         Some(pairs) => (Undecided, GateReason::RunsNeeded(pairs)),
         None if change.regressed_by(threshold) => (Failed, GateReason::Regressed),
         None if change.outcome == ChangeOutcome::Regressed && worsening > 1.5 * threshold => (Failed, GateReason::LikelyRegressed),
         None if change.may_be_worse() => (Undecided, GateReason::LowerBound),
         None if at_worst <= threshold => (Passed, GateReason::Within),
-        None if at_worst < 2.0 * threshold && worsening < 0.5 * threshold => (Passed, GateReason::LikelyWithin),
+        None if rules_out_twice && worsening < 0.5 * threshold => (Passed, GateReason::LikelyWithin),
         None => (Undecided, GateReason::TooNoisy),
     }
 }
 
-/// The same for any other metric. On a noisy machine, no number of pairs would show that a p99 is acceptable, so such a metric holds the
-/// candidate back only if it certainly became worse.
-pub(super) fn judge_other(change: &MetricChange, threshold: f64) -> (Option<GateOutcome>, GateReason) {
-    if change.worsening(change.change) <= threshold {
-        return (Some(Passed), GateReason::Within);
+/// The same for any other metric, unless its whole interval is beyond the threshold. On a noisy machine, no number of pairs would show that
+/// a p99 is acceptable, so it has to look clearly bad to hold the candidate back. That must not depend on the interval, which one more
+/// stall would widen.
+pub(super) fn judge_other(change: &MetricChange, share_of_pairs_beyond: f64, threshold: f64) -> (Option<GateOutcome>, GateReason) {
+    let worsening = change.worsening(change.change);
+    match change.runs_needed {
+        // Under faults, some latencies usually include timeouts on both sides. That alone must not block every candidate.
+        _ if change.may_be_worse() && !change.may_be_better() => (Some(Undecided), GateReason::LowerBound),
+        _ if worsening <= threshold => (Some(Passed), GateReason::Within),
+        Some(pairs) => (Some(Undecided), GateReason::RunsNeeded(pairs)),
+        None if worsening > 2.0 * threshold || share_of_pairs_beyond >= MOST_PAIRS => (Some(Undecided), GateReason::Unconfirmed),
+        None => (None, GateReason::Unconfirmed),
     }
-    ((change.outcome == ChangeOutcome::Regressed).then_some(Undecided), GateReason::Unconfirmed)
 }
 
 impl Gate {
     /// Whether another pair could still change the decision. A gate that has passed goes on while any metric looks too bad.
     pub fn wants_more_pairs(&self) -> bool {
         let is_lasting = |check: &GateCheck| {
-            let is_of_run = matches!(check.subject, GateSubject::Candidate | GateSubject::Baseline);
+            // Further elections can even out who talked to the leader.
+            let is_of_run =
+                matches!(check.subject, GateSubject::Candidate | GateSubject::Baseline) && check.reason != GateReason::OtherLeader;
             let is_unmeasured = matches!(
                 check.reason,
                 GateReason::Staged | GateReason::NotInCandidate | GateReason::NotInBaseline | GateReason::NotCompared

@@ -132,7 +132,8 @@ pub fn read(directories: &[PathBuf], rebuild: Rebuild<'_>) -> Result<Vec<Run>, S
         let (found, planned) = runs_of(path);
         let incomplete_matrix = (found.len() < planned).then(|| path.display().to_string());
         for directory in found {
-            runs.push(Run { incomplete_matrix: incomplete_matrix.clone(), ..Run::read(&directory, rebuild)? });
+            let run = Run::read(&directory, rebuild)?;
+            runs.push(Run { incomplete_matrix: run.incomplete_matrix.or_else(|| incomplete_matrix.clone()), ..run });
         }
     }
     Ok(runs)
@@ -249,6 +250,9 @@ impl Run {
         settings.extend(catalogue.map(|hash| ("dataset.catalogue.sha256".to_owned(), hash)));
         let latency = latency(&log).ok_or_else(|| shape("latency.hlog"))?;
         let matrix = read_matrix(&directory.join(".."));
+        // Pairs that were cut short may not have shown what the gate was still looking for.
+        let incomplete_matrix =
+            matrix.as_ref().filter(|matrix| matrix.gate.is_some() && !matrix.not_run.is_empty()).map(|_| "pairs".to_owned());
         let row = matrix.into_iter().flat_map(|matrix| matrix.rows).find(|row| directory.ends_with(&row.directory));
         let is_unsafe = row.as_ref().is_some_and(|row| row.is_unsafe);
         let pair = directory.join("..").canonicalize().ok().zip(row.and_then(|row| row.pair));
@@ -266,7 +270,7 @@ impl Run {
             rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty() && !result.is_staged).map(str::to_owned),
         };
-        Ok(Self { described, result, directory: directory.to_owned(), pair, settings, latency, incomplete_matrix: None })
+        Ok(Self { described, result, directory: directory.to_owned(), pair, settings, latency, incomplete_matrix })
     }
 }
 

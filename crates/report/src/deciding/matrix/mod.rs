@@ -16,7 +16,7 @@ use ticketcd_history::names::{FaultKind, StrategyName};
 use ticketcd_history::run_info::{CrowdInfo, Profile};
 use ticketcd_judge::explain::Explain;
 
-use crate::deciding::comparison::GateRule;
+pub use crate::deciding::gate_rule::GatePlan;
 use crate::deciding::objectives::ObjectiveResult;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, spreads};
@@ -68,15 +68,6 @@ pub struct MatrixResult {
     /// decision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<GatePlan>,
-}
-
-/// What `run --gate` was asked to do.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct GatePlan {
-    /// What it demands of the candidate.
-    pub rule: GateRule,
-    /// The time within which it adds pairs.
-    pub budget_seconds: u64,
 }
 
 /// All runs of one variant: they differ only in their seeds.

@@ -36,7 +36,7 @@ fn blame(suspects: &[Suspect]) -> String {
     let name = |suspect: &Suspect| match suspect {
         Suspect::Disk => "a slower disk",
         Suspect::Network => "a slower network between the members",
-        Suspect::Cpu => "more CPU time in the members",
+        Suspect::Cpu => "more CPU time per operation",
         Suspect::Conflicts => "more conflicts between clients",
     };
     if suspects.is_empty() {

@@ -113,6 +113,7 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
             format!("it is not known whether other programs disturbed {run}; if the machine was idle, pass --force")
         }
         GateReason::Unsettled => format!("{run} reached no steady state; make it longer, or pass --force"),
+        GateReason::RunsMissing if are_pairs => "an interruption or an error ended it before it had enough pairs".to_owned(),
         GateReason::RunsMissing => format!("the candidate {name} lacks some of its planned runs"),
         GateReason::OtherLeader => {
             "one side's clients talked to the leader far more than the other side's clients; repeat both with --target-leader".to_owned()

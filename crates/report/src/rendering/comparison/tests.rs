@@ -360,7 +360,7 @@ fn a_lower_bound_is_never_the_better_figure() {
         let mut made = Made { milliseconds, ..Made::new(number) };
         let sample = Sample::new(Purpose::Purchase, 0, 0, milliseconds * 1_000_000, false).with_outcome(Outcome::TimedOut);
         let load = Window { name: "steady".into(), from: 0, until: SECOND, ..Window::default() };
-        made.result.latency = measure(&Spool::from_iter([sample; 100]), &[load], Order::OfMetrics).0;
+        made.result.latency = measure(&Spool::from_iter([sample; 200]), &[load], Order::OfMetrics).0;
         made
     };
     let median = |baseline: Made, candidate: Made| {
@@ -469,6 +469,18 @@ fn a_metric_with_an_outcome_never_asks_for_more_runs() {
     let (comparison, _) = compared(&[Made::new(1)], &[Made { milliseconds: 25, ..Made::new(2) }], false).unwrap();
     let text = render(&comparison, true, Screen::plain(120));
     assert!(!text.lines().any(|line| line.contains("needs") && line.ends_with("regressed")), "{text}");
+}
+
+#[test]
+fn a_latency_of_a_hundred_operations_needs_more_runs() {
+    let brief = |number, milliseconds| {
+        let mut made = Made { milliseconds, ..Made::new(number) };
+        made.result.load.seconds = 1.0;
+        made
+    };
+    let (comparison, _) = compared(&[brief(1, 5)], &[brief(2, 9)], false).unwrap();
+    let median = comparison.change("purchase.response.p50").unwrap();
+    assert_eq!((median.outcome, median.runs_needed), (ChangeOutcome::Inconclusive, Some(3)));
 }
 
 #[test]

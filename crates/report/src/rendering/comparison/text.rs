@@ -6,9 +6,8 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::run_info::Profile;
 
 use super::change_text::{difference, explain_lower_bound, figures, interval};
-use super::{ChangeOutcome, ComparedRun, Comparison, Difference, MetricChange, Mismatch, Subject, clue_text, gate_text, variant};
+use super::{ChangeOutcome, ComparedRun, Comparison, MetricChange, Mismatch, clue_text, gate_text, variants};
 use crate::deciding::estimate::{REPETITIONS_MIN, Role, SPREAD_OF_RUNS, SPREAD_OF_STALLS};
-use crate::deciding::matrix::VariedSetting;
 use crate::deciding::matrix::criteria::speed;
 use crate::deciding::matrix::variants::Variant;
 use crate::deciding::result::DEVELOPMENT_BUILD;
@@ -34,19 +33,8 @@ pub fn markdown(comparison: &Comparison) -> String {
 
 /// The baseline and the candidate, named by what they differ in.
 pub(super) fn sides(comparison: &Comparison) -> [Variant<'_>; 2] {
-    let setting = |difference: &Difference, side: usize| {
-        let key = match (difference.subject, difference.key.as_str()) {
-            (Subject::Etcd, "version") => "etcd",
-            (Subject::Etcd, _) => return None,
-            (_, key) => key,
-        };
-        Some(VariedSetting { key: key.to_owned(), value: difference.values()[side].to_owned() })
-    };
-    [(0, "baseline", &comparison.baseline), (1, "candidate", &comparison.candidate)].map(|(side, id, runs)| {
-        let settings = comparison.differences.iter().filter_map(|difference| setting(difference, side)).collect_vec();
-        let settings = if settings.len() > NAMING_SETTINGS_MAX { Vec::new() } else { settings };
-        Variant { settings, ..variant(id, runs) }
-    })
+    variants(&comparison.differences, &comparison.baseline, &comparison.candidate)
+        .map(|side| if side.settings.len() > NAMING_SETTINGS_MAX { Variant { settings: Vec::new(), ..side } } else { side })
 }
 
 /// The largest confirmed difference. The rate goes first, because latencies then mostly follow from it.

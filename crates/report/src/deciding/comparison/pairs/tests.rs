@@ -44,7 +44,7 @@ fn rates(random: &mut ChaCha8Rng, factor: f64) -> [Vec<f64>; 2] {
     pairs.into()
 }
 
-/// The percentages of 1,000 gates that pass and that fail.
+/// The percentages of 1,000 gates on the rate that pass and that fail.
 fn simulated(factor: f64) -> [f64; 2] {
     let mut random = ChaCha8Rng::seed_from_u64(1);
     let outcomes = (0..1_000).map(|_| {
@@ -69,7 +69,7 @@ fn identical_builds_rarely_fail_and_mostly_pass_on_a_noisy_machine() {
 }
 
 #[test]
-fn a_build_that_is_30_percent_slower_rarely_passes_and_nearly_always_fails() {
+fn a_rate_that_is_30_percent_lower_rarely_passes_and_nearly_always_fails() {
     let [passed, failed] = simulated(0.7);
     assert!(passed < 2.5 && failed >= 90.0, "{passed}% pass and {failed}% fail");
 }
@@ -126,10 +126,27 @@ fn noise_that_hits_both_sides_alike_does_not_delay_the_decision() {
 
 #[test]
 fn a_further_metric_that_looks_bad_keeps_the_gate_going_until_it_fails() {
-    assert_eq!(state(&sides(&wobbling(1.0, 2.0, 5)), &[]), (Passed, true));
+    assert_eq!(state(&sides(&wobbling(1.0, 2.0, 5)), &[]), (Undecided, true));
     assert_eq!(state(&sides(&wobbling(1.0, 2.0, 7)), &[]), (Failed, false));
     assert_eq!(state(&sides(&wobbling(1.0, 2.0, 5)), &[P99]), (Failed, false));
     assert_eq!(state(&sides(&wobbling(1.0, 2.0, 7)), &["purchases_per_second"]), (Passed, false));
+}
+
+#[test]
+fn a_stall_in_one_run_does_not_turn_a_failure_into_a_pass() {
+    for (p99, stall) in [1.25, 2.0].into_iter().cartesian_product([1.2, 1.5, 5.0, 100.0]) {
+        let mut candidate = wobbling(1.0, p99, 10);
+        assert_eq!(state(&sides(&candidate), &[]).0, Failed);
+        candidate[4][1] *= stall;
+        assert_ne!(state(&sides(&candidate), &[]).0, Passed, "a p99 of {p99} times the baseline's, with a stall of {stall}");
+    }
+}
+
+#[test]
+fn a_further_metric_that_only_one_stall_has_raised_passes_but_keeps_the_gate_going() {
+    let mut candidate = wobbling(1.0, 1.0, 8);
+    candidate[4][1] = 5.0;
+    assert_eq!(state(&sides(&candidate), &[]), (Passed, true));
 }
 
 #[test]

@@ -44,8 +44,9 @@ fn each_cause_is_told_from_what_it_drags_along() {
     for (candidate, blamed) in [
         (Member { fsync_ms: 1.8, cpu_percent: 50.0, ..slow }, "point to a slower disk. "),
         (Member { fsync_ms: 1.2, cpu_percent: 50.0, added_round_trip_ms: 5, ..slow }, "point to a slower network between the members. "),
-        (Member { fsync_ms: 1.5, cpu_percent: 70.0, ..slow }, "point to more CPU time in the members. "),
-        (Member { fsync_ms: 2.5, cpu_percent: 70.0, ..slow }, "point to a slower disk or more CPU time in the members. "),
+        (Member { fsync_ms: 1.5, cpu_percent: 70.0, ..slow }, "point to more CPU time per operation. "),
+        (Member { fsync_ms: 2.5, cpu_percent: 70.0, ..slow }, "point to a slower disk or more CPU time per operation. "),
+        (Member { rate: 80.0, cpu_percent: 55.0, ..USUAL }, "No figure of the members explains"),
         (Member { cpu_percent: 37.0, ..slow }, "No figure of the members explains"),
     ] {
         let text = explained(candidate);
