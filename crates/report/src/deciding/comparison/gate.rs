@@ -169,6 +169,12 @@ pub(super) fn decide(rule: &GateRule, comparison: &Comparison, evidence: &Eviden
     let is_violation =
         |check: &GateCheck| check.subject == GateSubject::Candidate && check.reason == GateReason::Verdict(RunVerdict::Violation);
     checks.sort_by_key(|check| (!is_violation(check), check.outcome.is_none(), check.outcome));
+    // A gate over pairs stops at its first failure, so it has not finished judging the other metrics.
+    if comparison.pairs.is_some() && checks.iter().any(|check| check.outcome == Some(GateOutcome::Failed)) {
+        for check in checks.iter_mut().filter(|check| matches!(check.subject, GateSubject::Metric | GateSubject::Failures)) {
+            check.outcome.take_if(|outcome| *outcome == GateOutcome::Undecided);
+        }
+    }
     let has_metrics = checks.iter().any(|check| check.subject == GateSubject::Metric);
     let (outcome, verdict) = match checks.first().and_then(|check| check.outcome) {
         Some(GateOutcome::Failed) if checks.iter().any(is_violation) => (GateOutcome::Failed, RunVerdict::Violation),

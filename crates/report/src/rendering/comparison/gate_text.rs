@@ -101,6 +101,7 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         format!("{name} went from {before} to {after}{amount}")
     });
     let are_pairs = comparison.pairs.is_some();
+    let more = if gate.outcome == GateOutcome::Undecided && gate.wants_more_pairs() { "; allow more pairs with --budget" } else { "" };
     match check.reason {
         GateReason::Verdict(RunVerdict::Violation) => format!("{run} had a violation"),
         GateReason::Verdict(RunVerdict::ObjectiveMissed) => format!("{run} missed an objective"),
@@ -122,9 +123,9 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::Within => went,
         GateReason::LikelyWithin => format!("{went}, probably within the threshold of {threshold}"),
         GateReason::LikelyRegressed => format!("{went}, which is worse, and probably beyond the threshold of {threshold}"),
-        GateReason::TooNoisy => format!("{went}, which is too uncertain for a threshold of {threshold}; allow more pairs with --budget"),
+        GateReason::TooNoisy => format!("{went}, which is too uncertain for a threshold of {threshold}{more}"),
         GateReason::Unconfirmed if are_pairs => format!("{went}, but the pairs don't confirm a regression beyond {threshold}"),
-        GateReason::RunsNeeded(pairs) if are_pairs => format!("{went}, but judging it needs {pairs} pairs; allow more with --budget"),
+        GateReason::RunsNeeded(pairs) if are_pairs => format!("{went}, but judging it needs {pairs} pairs{more}"),
         GateReason::Regressed => format!("{went}, beyond the threshold of {threshold}"),
         GateReason::Unconfirmed => format!("{went}, but it takes more or longer runs to confirm a regression beyond {threshold}"),
         GateReason::UnevenRuns => format!("{went} on average, but some candidate runs are far worse than that; repeat them"),
@@ -165,7 +166,9 @@ pub(super) fn blocks(gate: &Gate, comparison: &Comparison, warnings: Vec<String>
     }
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#confidence interval", "!gate"]);
     let failures = gate.checks.iter().filter(|check| check.subject == GateSubject::Failures);
-    for check in metrics(gate).chain(failures).filter(|check| !gate.rule.metrics.is_empty() || !is_plain(check) || is_deciding(check)) {
+    let is_moot = |check: &GateCheck| comparison.pairs.is_some() && check.outcome.is_none() && !is_passed;
+    let is_listed = |check: &GateCheck| !gate.rule.metrics.is_empty() || is_deciding(check) || !is_plain(check) && !is_moot(check);
+    for check in metrics(gate).chain(failures).filter(|check| is_listed(check)) {
         let Outcome(outcome, tone) = if is_open(check) { Outcome("not confirmed", DOUBTFUL) } else { shown(check.outcome) };
         let change = comparison.change(&check.name);
         let [before, after] = change.map_or_else(|| ["-"; 2].map(str::to_owned), figures);
