@@ -9,7 +9,8 @@
 #       TICKETCD_REPOSITORY: https://gitlab-ci-token:$CI_JOB_TOKEN@gitlab.example.com/GROUP/ticketcd.git
 #       TICKETCD_ETCD: bin/etcd
 #
-# To fail if a build is slower than another, also set TICKETCD_BASELINE to the other build, and SCENARIO to a copy of docs/examples/gate.toml.
+# To fail if a build is slower than another, also set TICKETCD_BASELINE to the other build, TICKETCD_GATE to 15%, and SCENARIO to a copy of
+# docs/examples/gate.toml.
 .ticketcd:
   image: rust:1.100
   variables:
@@ -25,9 +26,9 @@
     TICKETCD_OUT: ticketcd-report-$CI_JOB_NAME_SLUG
     # A version, `latest`, or the path of a binary that the job or one before it has built.
     TICKETCD_ETCD: latest
-    # The same for a build that TICKETCD_ETCD is compared with, and by how much it may be slower.
+    # The same for a build that TICKETCD_ETCD is compared with, and by how much it may be slower, such as 15%.
     TICKETCD_BASELINE: ""
-    TICKETCD_GATE: 15%
+    TICKETCD_GATE: ""
     # GitLab caches only what is inside the project.
     TICKETCD_CACHE: $CI_PROJECT_DIR/.ticketcd-cache
   cache:

@@ -8,7 +8,7 @@
 #   TICKETCD_OUT       the run directory: report.html, junit.xml, summary.md, result.json, … [ticketcd-report]
 #   TICKETCD_ETCD      a version of etcd, `latest` for the newest known-good one, or the path of a binary, such as ./bin/etcd [latest]
 #   TICKETCD_BASELINE  the same for an older build. If it is set, both builds run the scenario in pairs, as a regression gate
-#   TICKETCD_GATE      by how much TICKETCD_ETCD may be slower than the baseline [15%]
+#   TICKETCD_GATE      by how much TICKETCD_ETCD may be slower than the baseline [15%]. If it is set, a missing baseline is an error
 #
 # It exits as `ticketcd run` does: 0 pass, 1 violation, 2 unknown, 3 objective missed or gate failed, 4 invalid, 6 could not be carried out.
 set -euo pipefail
@@ -30,6 +30,11 @@ if [ -e "$out" ]; then
     exit 64
 fi
 baseline=${TICKETCD_BASELINE:-}
+# An earlier step that failed to set the baseline must not turn the gate into a plain run.
+if [ -z "$baseline" ] && [ -n "${TICKETCD_GATE:-}" ]; then
+    echo "TICKETCD_GATE is set, but TICKETCD_BASELINE is empty: set it to the build to compare with" >&2
+    exit 64
+fi
 if [ -n "$baseline" ] && [ "$scenario" = verify ]; then
     echo "verify measures no speed, so it has no baseline: name a scenario, such as a copy of docs/examples/gate.toml" >&2
     exit 64

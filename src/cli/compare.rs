@@ -120,6 +120,9 @@ fn refusal(mismatches: &[Mismatch]) -> Failure {
     let (disturbed, others): (Vec<_>, Vec<_>) = mismatches.iter().partition(|mismatch| matches!(mismatch, Mismatch::Disturbed { .. }));
     lines.extend(others.iter().chain(disturbed.first()).map(|mismatch| format!("  {mismatch}")));
     lines.extend((disturbed.len() > 1).then(|| format!("  in all, {} runs were disturbed", disturbed.len())));
+    if !disturbed.is_empty() {
+        lines.push("On a busy machine, run both sides in pairs with `ticketcd run --gate`.".to_owned());
+    }
     let keys = comparison::settings_to_accept(mismatches);
     if !keys.is_empty() {
         lines.push("If you changed these settings on purpose, add this flag before the `--`:".to_owned());

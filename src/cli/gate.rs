@@ -15,7 +15,7 @@ use ticketcd_base::terminal::note;
 use ticketcd_report::comparison::{self, Comparison, Gate, GateRule, Run, gate_pairs_min};
 use ticketcd_report::gate_page::COMPARISON;
 use ticketcd_report::matrix::{GatePlan, MATRIX, MatrixResult, MatrixRow, VariantResult};
-use ticketcd_report::numbers::seconds;
+use ticketcd_report::numbers::{counted, seconds};
 use ticketcd_report::{PAGE, RunVerdict, read_matrix};
 
 use super::check::rebuild;
@@ -187,7 +187,11 @@ impl Suite for Pairs<'_> {
         if let Some(comparison) = self.comparison.as_ref().filter(|_| self.pending.is_empty()) {
             self.longest_pair = self.longest_pair.max(self.pair_began.elapsed());
             let elapsed = seconds(self.began.elapsed().as_secs_f64());
-            note_wrapped(&format!("{elapsed:>8}  pair {}{}", self.matrix.repetitions, comparison::progress(comparison)));
+            note_wrapped(&format!(
+                "{elapsed:>8}  after {}{}",
+                counted(self.matrix.repetitions.into(), "pair"),
+                comparison::progress(comparison)
+            ));
         }
         Ok(ControlFlow::Continue(()))
     }

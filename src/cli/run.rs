@@ -50,8 +50,8 @@ pub(super) struct Args {
 }
 
 fn threshold(text: &str) -> Result<f64, &'static str> {
-    // No number of pairs can show that two sides are exactly as fast.
-    percentage(text).ok().filter(|share| *share > 0.0).ok_or("expected a percentage above zero, such as 15%")
+    // No number of pairs can show that two sides are exactly as fast, and 0.15 is more likely meant as 15% than as 0.15%.
+    percentage(text).ok().filter(|share| *share > 0.0 && text.ends_with('%')).ok_or("expected a percentage above zero, such as 15%")
 }
 
 pub(super) async fn execute(mut args: Args) -> Result<Exit, Failure> {
@@ -75,6 +75,9 @@ async fn run_gate(mut args: Args, threshold: f64) -> Result<Exit, Failure> {
     // The budget limits the number of pairs, and not the length of a run.
     let budget = args.flags.budget.take();
     let Args { scenario, flags, judged, .. } = &args;
+    if threshold >= 1.0 && (flags.metrics.is_empty() || flags.metrics.iter().any(|metric| metric.is_more_better())) {
+        return Err(Failure::usage("no rate can fall by 100% or more; lower --gate, or name only latencies with --metric"));
+    }
     let seed = flags.first_seed();
     let variants = matrix::variants(scenario, flags)?;
     let rule = GateRule { threshold, metrics: flags.metrics.iter().map(ToString::to_string).collect() };

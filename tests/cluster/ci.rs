@@ -275,12 +275,13 @@ fn a_step_with_a_baseline_is_a_gate() {
     std::os::unix::fs::symlink(ticketcd_binary(), job.at("tools/ticketcd")).unwrap();
     let step = |arguments: &str, baseline: &str| {
         let command = format!("'{}' {arguments}", root().join("deploy/ci/run.sh").display());
-        job.shell(&command, &[("TICKETCD_ETCD", "bin/etcd"), ("TICKETCD_BASELINE", baseline)])
+        job.shell(&command, &[("TICKETCD_ETCD", "bin/etcd"), ("TICKETCD_BASELINE", baseline), ("TICKETCD_GATE", "15%")])
     };
     let planned = String::from_utf8(step("gate.toml --dry-run", "bin/old").stdout).unwrap();
     let side = |name: &str| planned.lines().find(|line| line.ends_with(name)).unwrap_or_else(|| panic!("{planned}"));
     assert!(side("  baseline").contains("/bin/old") && side("  candidate").contains("/bin/etcd"), "{planned}");
-    assert_eq!([step("gate.toml", "bin/missing"), step("verify", "bin/old")].map(|output| output.status.code()), [Some(6), Some(64)]);
+    let refused = [step("gate.toml", "bin/missing"), step("verify", "bin/old"), step("gate.toml", "")];
+    assert_eq!(refused.map(|output| output.status.code()), [Some(6), Some(64), Some(64)]);
 }
 
 #[test]

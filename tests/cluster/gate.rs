@@ -37,7 +37,7 @@ fn a_slower_candidate_fails_after_pairs_in_random_order_and_every_output_says_so
     let slower = "load.arrivals.closed.think=0ms,500ms";
     let gated = ticketcd(&["run", "mine.toml", "--vary", slower, "--gate", "15%", "--seed", "1", "--out", "gate"]);
     let gated = gated.until(BRIEFLY).current_dir(at).env("GITHUB_STEP_SUMMARY", at.join("step.md")).run();
-    gated.expect_code(3).expect_stderr("pair 5: operations_per_second -");
+    gated.expect_code(3).expect_stderr("after 5 pairs: operations_per_second -");
     let headline = gated.stdout.lines().next().unwrap();
     assert!(headline.starts_with("Gate failed: operations_per_second went from "), "{}", gated.text());
 
@@ -86,6 +86,8 @@ fn a_gate_that_cannot_work_is_refused_before_any_run() {
     for (flags, reason) in [
         ("--gate 15%", "exactly two variants, and these flags make 1"),
         ("--gate 15% --vary clients=1,2,3", "these flags make 3"),
+        ("--gate 0.15 --vary clients=1,2", "a percentage above zero"),
+        ("--gate 100% --vary clients=1,2", "no rate can fall by 100%"),
         ("--gate 0% --vary clients=1,2", "a percentage above zero"),
         ("--gate 15% --vary clients=1,2 --runs 3", "cannot be used with"),
         ("--gate 15% --vary clients=1,2 --budget 10s", "at least 5 pairs"),

@@ -14,8 +14,8 @@ inputs:
     description: An older build to compare etcd with, given in the same way. Both then run the scenario in pairs, as a regression gate.
     default: ""
   gate:
-    description: By how much etcd may be slower than the baseline.
-    default: 15%
+    description: By how much etcd may be slower than the baseline; 15% if it is empty. If it is set, a missing baseline is an error.
+    default: ""
   out:
     description: Run directory.
     default: ticketcd-report

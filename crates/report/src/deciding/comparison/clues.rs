@@ -146,9 +146,13 @@ pub(super) fn suspects(clues: &[Clue], baseline: &Side, candidate: &Side) -> Vec
     let lost_rate = rate.map_or(0.0, |rate| (rate.before / rate.after).ln());
     let grown = clues.iter().filter(|clue| clue.has_moved && clue.growth() > 0.0);
     let blamed = grown.filter_map(|clue| Some((clue.kind.suspect()?, clue.growth())));
-    let blamed = blamed.filter(|(suspect, growth)| *suspect != Suspect::Cpu || *growth >= CPU_SHARE_OF_LOSS * lost_rate);
-    // Every time that a member measures includes its wait for a processor, so whatever grew less than its CPU time may only follow from that.
-    let blamed = blamed.take_while_inclusive(|(suspect, _)| *suspect != Suspect::Cpu).collect_vec();
+    let blamed = blamed.filter(|(suspect, growth)| *suspect != Suspect::Cpu || *growth >= CPU_SHARE_OF_LOSS * lost_rate).collect_vec();
     let largest = blamed.first().map_or(0.0, |(_, growth)| *growth);
-    blamed.into_iter().filter(|(_, growth)| *growth >= SHARE_OF_LARGEST * largest).map(|(suspect, _)| suspect).unique().collect()
+    let large =
+        blamed.into_iter().filter(|(_, growth)| *growth >= SHARE_OF_LARGEST * largest).map(|(suspect, _)| suspect).unique().collect_vec();
+    // Each retry costs CPU time.
+    let has_conflicts = large.contains(&Suspect::Conflicts);
+    let causes = large.into_iter().filter(|suspect| *suspect != Suspect::Cpu || !has_conflicts);
+    // Every time that a member measures includes its wait for a processor, so whatever grew less than its CPU time may only follow from that.
+    causes.take_while_inclusive(|suspect| *suspect != Suspect::Cpu).collect()
 }

@@ -109,6 +109,8 @@ pub enum GateReason {
     LikelyWithin,
     /// Over pairs: the change is beyond one and a half times the threshold, and the interval rules out no change.
     LikelyRegressed,
+    /// Over pairs: a latency that was not named is higher, but so is the rate, so the two sides were not under the same load.
+    MoreWork,
     /// Over pairs: the interval is too wide for a decision.
     TooNoisy,
     /// The metric's change is beyond the threshold, but part of its interval is not.
@@ -141,8 +143,6 @@ pub(super) struct Evidence<'a> {
     pub(super) baseline: &'a Side,
     pub(super) candidate: &'a Side,
     pub(super) measures: &'a [Measure],
-    /// The names of the metrics that say which side is faster.
-    pub(super) main: &'a [String],
 }
 
 /// Decides a gate, and leaves its `summary` empty. `is_forced` accepts disturbed and unsettled runs, but no run that did not pass or did not finish.
@@ -224,13 +224,13 @@ fn check_run(run: &Run, subject: GateSubject, is_forced: bool, is_paired: bool) 
 }
 
 fn check_metrics(rule: &GateRule, comparison: &Comparison, evidence: &Evidence) -> Vec<GateCheck> {
-    let Evidence { baseline, candidate, measures, main } = *evidence;
+    let Evidence { baseline, candidate, measures } = *evidence;
     let are_pairs = comparison.pairs.is_some();
     let runs = || baseline.iter().chain(candidate);
     let (mut required, mut others) = (rule.metrics.clone(), Vec::new());
     if required.is_empty() {
         if are_pairs {
-            required.extend_from_slice(main);
+            required.extend_from_slice(&comparison.main_metrics);
         }
         // A rate search is about its capacity, so it cannot pass on the members' memory alone.
         required.extend(runs().any(|run| run.result.capacity.is_some()).then(|| Metric::Capacity.to_string()));
@@ -241,6 +241,8 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, evidence: &Evidence) 
         let is_judged = |change: &&MetricChange| change.of() != Some(Metric::FailedShare) && (change.is_of_load() || !are_pairs);
         others.extend(largest_first.filter(is_judged).map(|change| &change.metric));
     }
+    let is_far_higher_rate = |change: &MetricChange| change.more_is_better && change.change > rule.threshold;
+    let does_more = are_pairs && comparison.main_metrics.iter().filter_map(|name| comparison.change(name)).any(is_far_higher_rate);
     let check = |name: &String| {
         let (metric, is_required) = (metric_of(name), required.contains(name));
         let lacks = |side: &Side| metric.is_some_and(|metric| side.iter().any(|run| run.figure(metric).is_none()));
@@ -258,6 +260,11 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, evidence: &Evidence) 
         };
         let [failed_before, fails_now] = [baseline, candidate].map(|side| side.iter().any(|run| has_mostly_failed(run, metric)));
         let (outcome, reason) = match comparison.change(name) {
+            Some(change)
+                if does_more && !is_required && matches!(metric, Some(Metric::Latency { .. })) && change.change > rule.threshold =>
+            {
+                (None, GateReason::MoreWork)
+            }
             Some(change) if change.regressed_by(rule.threshold) => (Some(GateOutcome::Failed), GateReason::Regressed),
             Some(_) if fails_now && !failed_before => (undecided, GateReason::MostlyFailed),
             Some(change) => match judge(change) {
@@ -284,7 +291,7 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, evidence: &Evidence) 
 
 /// Judges the share of failed operations, unless the user has named it, and so has chosen its threshold.
 fn check_failures(rule: &GateRule, comparison: &Comparison, evidence: &Evidence) -> Option<GateCheck> {
-    let Evidence { baseline, candidate, measures, .. } = *evidence;
+    let Evidence { baseline, candidate, measures } = *evidence;
     let name = Metric::FailedShare.to_string();
     // A search overloads the cluster on purpose, and its capacity counts only the operations that succeeded.
     let is_search = baseline.iter().chain(candidate).any(|run| run.result.capacity.is_some());

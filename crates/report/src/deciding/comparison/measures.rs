@@ -4,7 +4,6 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::fate::{Demand, Fate, FateColumn, FateMetric};
 use ticketcd_base::settings::metric::{Clock, Metric, Resource, Statistic, Timed, Unit};
 use ticketcd_base::settings::period::{Period, When};
-use ticketcd_history::annotation::Purpose;
 
 use super::side::{Run, Side, sides_of};
 use super::{ChangeOutcome, MetricChange, metric_of};
@@ -140,10 +139,10 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
     let is_search = runs.iter().all(|run| run.figure(Metric::Capacity).is_some());
     let mut wanted = vec![of_whole_load(Metric::Capacity)];
     if !is_search {
-        wanted.extend(of_load(&runs).into_iter().map(of_whole_load));
+        wanted.extend(of_load().into_iter().map(of_whole_load));
         wanted.extend(disturbed_parts(&runs).into_iter().flat_map(|fault| COSTS.map(|metric| (metric, fault))));
         let has_occurred = |metric: &Metric| runs.iter().any(|run| run.figure(*metric).is_some_and(|figure| figure.value > 0.0));
-        wanted.extend(HARMS.map(Metric::Fates).into_iter().filter(has_occurred).map(of_whole_load));
+        wanted.extend(HARMS.map(Metric::Fates).into_iter().chain([Metric::ConflictShare]).filter(has_occurred).map(of_whole_load));
         wanted.extend(named.iter().filter_map(|name| metric_of(name)).map(of_whole_load));
     }
     wanted.extend(Resource::ALL.map(Metric::Members).map(of_whole_load));
@@ -151,21 +150,14 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
     once_each.filter_map(|(metric, fault)| Measure::of(metric, fault, baseline, candidate)).collect()
 }
 
-/// The rates, shares and latencies.
-fn of_load(runs: &[&Run]) -> Vec<Metric> {
+/// The rates, shares and latencies. The latency of sold orders is not among them, because it improves when slow buyers give up.
+fn of_load() -> Vec<Metric> {
     let mut metrics = vec![Metric::PurchasesPerSecond, Metric::OperationsPerSecond, Metric::ShedShare, Metric::FailedShare];
-    let is_repetition = |operation: &Timed| *operation == Timed::SoldPurchase && runs.iter().all(|run| has_sold_all(run));
-    let operations = Metric::OPERATIONS.into_iter().filter(|operation| !is_repetition(operation));
+    let operations = Metric::OPERATIONS.into_iter().filter(|operation| *operation != Timed::SoldPurchase);
     metrics.extend(operations.flat_map(|operation| PERCENTILES.map(|statistic| response(operation, statistic))));
     let delivery = |statistic| Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic };
     metrics.extend([Metric::KeysPerSecond, Metric::GrantsPerSecond, delivery(Statistic::P50), delivery(Statistic::P99)]);
     metrics
-}
-
-/// Whether every timed purchase was sold. If so, `purchase.sold` would only repeat `purchase`.
-fn has_sold_all(run: &Run) -> bool {
-    let latency = |operation, statistic| run.figure(response(operation, statistic)).map(Figure::compared_value);
-    PERCENTILES.into_iter().all(|statistic| latency(Timed::All(Purpose::Purchase), statistic) == latency(Timed::SoldPurchase, statistic))
 }
 
 /// The whole load of runs with faults, and each of their faults if there are several and all runs have the same.

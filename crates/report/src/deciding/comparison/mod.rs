@@ -57,6 +57,9 @@ pub struct Comparison {
     pub confidence: f64,
     /// Changes that are smaller than this share are inconclusive, whatever the interval.
     pub smallest_change: f64,
+    /// The names of the metrics that say which side is faster: those that a gate was given, or else those that suit the load.
+    #[serde(default)]
+    pub main_metrics: Vec<String>,
     /// The figures.
     pub metrics: Vec<MetricChange>,
     /// Figures of the members that can explain a change, the ones that moved furthest first.
@@ -222,7 +225,8 @@ pub(crate) fn decide(
         let is_large = main.contains(&change.metric) && change.worsening(change.change) > SPREAD_OF_RUNS;
         change.is_of_load() && (change.outcome == ChangeOutcome::Regressed || is_large)
     };
-    let suspects = metrics.iter().any(looks_slower).then(|| clues::suspects(&clues, baseline, candidate));
+    let is_faster = metrics.iter().any(|change| main.contains(&change.metric) && change.outcome == ChangeOutcome::Improved);
+    let suspects = (!is_faster && metrics.iter().any(looks_slower)).then(|| clues::suspects(&clues, baseline, candidate));
     let mut comparison = Comparison {
         schema_version: SCHEMA_VERSION,
         baseline: baseline_runs,
@@ -232,13 +236,14 @@ pub(crate) fn decide(
         pairs,
         confidence,
         smallest_change,
+        main_metrics: main,
         metrics,
         clues,
         suspects,
         gate: None,
     };
-    comparison.gate = rule
-        .map(|rule| gate::decide(rule, &comparison, &gate::Evidence { baseline, candidate, measures: &measures, main: &main }, is_forced));
+    comparison.gate =
+        rule.map(|rule| gate::decide(rule, &comparison, &gate::Evidence { baseline, candidate, measures: &measures }, is_forced));
     Ok(comparison)
 }
 

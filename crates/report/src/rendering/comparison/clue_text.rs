@@ -34,7 +34,7 @@ pub(super) fn unmoved(comparison: &Comparison) -> Vec<Block> {
 
 fn blame(suspects: &[Suspect]) -> String {
     let name = |suspect: &Suspect| match suspect {
-        Suspect::Disk => "a slower disk",
+        Suspect::Disk => "a longer wait for the disk",
         Suspect::Network => "a slower network between the members",
         Suspect::Cpu => "more CPU time per operation",
         Suspect::Conflicts => "more conflicts between clients",

@@ -43,9 +43,9 @@ fn deciding<'gate>(gate: &'gate Gate, comparison: &Comparison) -> Option<&'gate 
     }
 }
 
-/// How the first gated metric stands, to follow the number of a pair: `: purchases_per_second -3.1% (-21% to +19%)`.
+/// How the first main metric stands, to follow the number of pairs: `: purchases_per_second -3.1% (-21% to +19%)`.
 pub fn progress(comparison: &Comparison) -> String {
-    let Some(change) = comparison.gate.iter().flat_map(metrics).find_map(|check| comparison.change(&check.name)) else {
+    let Some(change) = comparison.main_metrics.iter().find_map(|name| comparison.change(name)) else {
         return String::new();
     };
     format!(": {} {} ({})", change.metric, difference(change), interval(change, comparison))
@@ -119,9 +119,10 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::OtherLeader => {
             "one side's clients talked to the leader far more than the other side's clients; repeat both with --target-leader".to_owned()
         }
-        GateReason::Within if are_pairs => format!("{went}, within the threshold of {threshold}"),
+        GateReason::Within if are_pairs => format!("{went}, so it is not more than {threshold} worse"),
         GateReason::Within => went,
-        GateReason::LikelyWithin => format!("{went}, probably within the threshold of {threshold}"),
+        GateReason::LikelyWithin => format!("{went}, so it is probably not more than {threshold} worse"),
+        GateReason::MoreWork => format!("{went}, but the candidate also got more done; to judge it anyway, name it with --metric"),
         GateReason::LikelyRegressed => format!("{went}, which is worse, and probably beyond the threshold of {threshold}"),
         GateReason::TooNoisy => format!("{went}, which is too uncertain for a threshold of {threshold}{more}"),
         GateReason::Unconfirmed if are_pairs => format!("{went}, but the pairs don't confirm a regression beyond {threshold}"),
@@ -144,7 +145,7 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
 pub(super) fn blocks(gate: &Gate, comparison: &Comparison, warnings: Vec<String>, format: Format, screen: Screen) -> Vec<Block> {
     let is_plain = |check: &GateCheck| matches!(check.reason, GateReason::Within | GateReason::Verdict(RunVerdict::Pass));
     // A metric that looks too bad matters beside a pass. Beside a failure, it has usually just moved with the metric that failed.
-    let is_open = |check: &GateCheck| check.outcome.is_none() && check.reason == GateReason::Unconfirmed;
+    let is_open = |check: &GateCheck| check.outcome.is_none() && matches!(check.reason, GateReason::Unconfirmed | GateReason::MoreWork);
     let is_passed = gate.outcome == GateOutcome::Passed;
     let remarkable = gate.checks.iter().filter(|check| check.outcome.is_some() && !is_plain(check) || is_open(check) && is_passed);
     // One example of each reason is enough, and the first line may already have one.
@@ -166,10 +167,11 @@ pub(super) fn blocks(gate: &Gate, comparison: &Comparison, warnings: Vec<String>
     }
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#confidence interval", "!gate"]);
     let failures = gate.checks.iter().filter(|check| check.subject == GateSubject::Failures);
+    let is_main = |check: &GateCheck| comparison.pairs.is_some() && comparison.main_metrics.contains(&check.name);
     let is_moot = |check: &GateCheck| comparison.pairs.is_some() && check.outcome.is_none() && !is_passed;
-    let is_listed = |check: &GateCheck| !gate.rule.metrics.is_empty() || is_deciding(check) || !is_plain(check) && !is_moot(check);
+    let is_listed = |check: &GateCheck| !gate.rule.metrics.is_empty() || is_main(check) || !is_plain(check) && !is_moot(check);
     for check in metrics(gate).chain(failures).filter(|check| is_listed(check)) {
-        let Outcome(outcome, tone) = if is_open(check) { Outcome("not confirmed", DOUBTFUL) } else { shown(check.outcome) };
+        let Outcome(outcome, tone) = shown(check.outcome);
         let change = comparison.change(&check.name);
         let [before, after] = change.map_or_else(|| ["-"; 2].map(str::to_owned), figures);
         let interval = change.map_or_else(|| "-".to_owned(), |change| interval(change, comparison));
@@ -204,6 +206,9 @@ pub(crate) fn junit_suite(gate: &Gate, comparison: &Comparison) -> TestSuite {
         junit::case(class, name, status)
     };
     let checks = gate.checks.iter().map(|check| case(subject(check), &check.name, check.outcome, &explain(check, gate, comparison)));
-    let cases = [case("gate", "decision", Some(gate.outcome), &gate.summary)].into_iter().chain(checks);
+    let mut decision = case("gate", "decision", Some(gate.outcome), &gate.summary);
+    // A test page may be all that somebody reads.
+    decision.status.set_description(super::render(comparison, false, Screen::plain(usize::MAX)));
+    let cases = [decision].into_iter().chain(checks);
     junit::suite("regression gate", cases)
 }

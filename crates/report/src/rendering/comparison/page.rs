@@ -77,6 +77,8 @@ pub(crate) fn run_table(runs: &[ListedRun]) -> Table {
     let mut table = Table::new(&[&["run", "!verdict", "etcd", "#seed"], figures].concat()).named("many variants");
     for ListedRun { name, link, row } in runs {
         let speed = row.figure(if is_sale { Metric::PurchasesPerSecond } else { Metric::OperationsPerSecond }).map(rate);
+        // The run's own report includes its start.
+        let speed = speed.map(|speed| if row.slow_start_seconds.is_some() { format!("{speed} after a slow start") } else { speed });
         let served = format!("{} of {}", count(row.buyers_served), count(row.buyers_tried));
         let figures = [speed, Some(served), row.largest_share.map(precise_percent)].map(|cell| cell.unwrap_or_else(|| "-".to_owned()));
         table.row(row.verdict.tone().class, link.clone(), names(name, row).into_iter().chain(figures));

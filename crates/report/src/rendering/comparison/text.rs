@@ -191,7 +191,8 @@ fn caveats(comparison: &Comparison) -> Vec<String> {
     }
     let is_pooled = comparison.baseline.len().max(comparison.candidate.len()) > 1;
     if is_pooled && comparison.metrics.iter().any(|change| is_large_but_open(change) && change.runs_needed.is_some()) {
-        notes.push("The changes are between the means of the runs, so they can differ from those between the medians.".to_owned());
+        notes
+            .push("The changes are between the geometric means of the runs, so they can differ from those between the medians.".to_owned());
     }
     notes.extend((comparison.smallest_change > 0.0).then(|| {
         let smallest = percent(comparison.smallest_change);
@@ -200,7 +201,7 @@ fn caveats(comparison: &Comparison) -> Vec<String> {
         let of_tail = percent(SPREAD_OF_STALLS);
         format!(
             "With fewer than {REPETITIONS_MIN} runs on a side, there is no confidence interval. A change is conclusive only if the runs are \
-             more than {smallest} apart, or {of_tail} for a p95 or p99{despite}."
+             more than {smallest} apart, or {of_tail} for a p95 or p99{despite}, and if they made enough operations."
         )
     }));
     notes
@@ -225,7 +226,7 @@ fn method(comparison: &Comparison) -> Vec<String> {
     let [main, other] = [Role::Main, Role::Other].map(|role| precise_percent(1.0 - role.error()));
     let test = if comparison.pairs.is_some() { "an anytime-valid t-test of the pairs" } else { "Student's t over whole runs" };
     let method = format!(
-        "This table gives the means of the runs, which can differ from their medians. The intervals come from {test}. They have {main} \
+        "This table gives the geometric means of the runs, which can differ from their medians. The intervals come from {test}. They have {main} \
          confidence for the metrics that say which side is faster, and {other} for each of the others. Shares change by percentage \
          points (pp)."
     );

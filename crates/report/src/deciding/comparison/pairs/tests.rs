@@ -133,6 +133,12 @@ fn a_further_metric_that_looks_bad_keeps_the_gate_going_until_it_fails() {
 }
 
 #[test]
+fn a_candidate_that_gets_far_more_done_fails_only_on_a_latency_that_is_named() {
+    let sides = sides(&wobbling(4.0, 2.0, 8));
+    assert_eq!([state(&sides, &[]), state(&sides, &[P99])], [(Passed, false), (Failed, false)]);
+}
+
+#[test]
 fn a_stall_in_one_run_does_not_turn_a_failure_into_a_pass() {
     for (p99, stall) in [1.25, 2.0].into_iter().cartesian_product([1.2, 1.5, 5.0, 100.0]) {
         let mut candidate = wobbling(1.0, p99, 10);

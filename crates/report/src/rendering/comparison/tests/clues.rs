@@ -42,10 +42,10 @@ fn each_cause_is_told_from_what_it_drags_along() {
     let slow = Member { rate: 60.0, ..USUAL };
     // Members that wait use less CPU time in all, but more for each operation. Busy members measure longer fsyncs.
     for (candidate, blamed) in [
-        (Member { fsync_ms: 1.8, cpu_percent: 50.0, ..slow }, "point to a slower disk. "),
+        (Member { fsync_ms: 1.8, cpu_percent: 50.0, ..slow }, "point to a longer wait for the disk. "),
         (Member { fsync_ms: 1.2, cpu_percent: 50.0, added_round_trip_ms: 5, ..slow }, "point to a slower network between the members. "),
         (Member { fsync_ms: 1.5, cpu_percent: 70.0, ..slow }, "point to more CPU time per operation. "),
-        (Member { fsync_ms: 2.5, cpu_percent: 70.0, ..slow }, "point to a slower disk or more CPU time per operation. "),
+        (Member { fsync_ms: 2.5, cpu_percent: 70.0, ..slow }, "point to a longer wait for the disk or more CPU time per operation. "),
         (Member { rate: 80.0, cpu_percent: 55.0, ..USUAL }, "No figure of the members explains"),
         (Member { cpu_percent: 37.0, ..slow }, "No figure of the members explains"),
     ] {
