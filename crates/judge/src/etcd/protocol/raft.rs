@@ -4,7 +4,7 @@ use super::driver_responses::DriverResponses;
 use super::election::{DOUBLE_VOTE, Elections, TWO_LEADERS, UNELECTED_LEADER, VOTE_FOR_STALE_LOG};
 use super::quorum::{Peer, Quorum};
 use super::read_index::{READ_BEFORE_COMMIT, ReadIndex, UNCONFIRMED_READ};
-use super::replication::{COMMIT_WITHOUT_QUORUM, COMMITTED_ENTRY_REPLACED, ENTRY_MISMATCH, Replication};
+use super::replication::{COMMIT_WITHOUT_QUORUM, COMMITTED_ENTRY_REPLACED, ENTRY_MISMATCH, REPEATED_ENTRY, Replication};
 use super::trace::Trace;
 use super::{IF_SHARED, NO_MESSAGES, expects_messages};
 use crate::core::anomalies::evidence;
@@ -28,6 +28,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &DOUBLE_VOTE,
         &VOTE_FOR_STALE_LOG,
         &ENTRY_MISMATCH,
+        &REPEATED_ENTRY,
         &COMMIT_WITHOUT_QUORUM,
         &COMMITTED_ENTRY_REPLACED,
         &UNCONFIRMED_READ,

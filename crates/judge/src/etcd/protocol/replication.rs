@@ -1,16 +1,18 @@
-//! Log replication: an index and a term identify an entry, a commit needs a quorum, and a committed entry is never replaced.
+//! Log replication: an index and a term identify an entry, a write has one entry, a commit needs a quorum, and a committed entry is never
+//! replaced.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::quorum::{BOOTSTRAP_TERM, Peer, Quorum, raise};
 use super::trace::{Trace, body, has_entry, is_vote};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
-use ticketcd_history::protocol::{Entry, LogPosition, Message, MessageBody, ProtocolEvent};
+use ticketcd_history::protocol::{Command, Entry, LogPosition, Message, MessageBody, ProtocolEvent};
 use ticketcd_history::{MemberIndex, seconds};
 
 pub(super) static ENTRY_MISMATCH: AnomalyKind =
     AnomalyKind::new("entry_mismatch", "Two entries with the same index and term have different content.");
+pub(super) static REPEATED_ENTRY: AnomalyKind = AnomalyKind::new("repeated_entry", "One write request entered the Raft log twice.");
 pub(super) static COMMIT_WITHOUT_QUORUM: AnomalyKind = AnomalyKind::new(
     "commit_without_quorum",
     "A leader committed an index before a quorum had acknowledged an entry from the leader's own term at that index.",
@@ -27,6 +29,8 @@ pub(super) struct Replication {
     terms: BTreeMap<u64, Term>,
     /// The first copy of each entry, and the member at which it was seen.
     copies: BTreeMap<LogPosition, (Entry, MemberIndex)>,
+    /// The position of each write among the `copies`, by the hash of its entry.
+    writes: HashMap<u64, LogPosition>,
     /// The highest index that any leader was entitled to commit. It may announce that in a later term.
     committable: u64,
     /// The highest commit index that was announced.
@@ -89,8 +93,11 @@ impl Replication {
     pub(super) fn compare(&mut self, event: &ProtocolEvent, entry: &Entry, trace: &mut Trace) {
         let Some(&(Entry { hash, command, .. }, first)) = self.copies.get(&entry.position) else {
             self.copies.insert(entry.position, (*entry, event.member));
-            if self.copies.len() > COPIES_MAX {
-                self.copies.pop_first();
+            self.note_write(event, entry, trace);
+            if self.copies.len() > COPIES_MAX
+                && let Some((_, (oldest, _))) = self.copies.pop_first()
+            {
+                self.writes.remove(&oldest.hash);
             }
             return;
         };
@@ -108,6 +115,26 @@ impl Replication {
             ];
             trace.report(&ENTRY_MISMATCH, Anomaly::of_member(event.member, explanation), |step| has_entry(step, index..=index));
         }
+    }
+
+    /// Takes note of a new entry. etcd gives each request an id of its own, which is part of the entry, and proposes it once
+    /// (`processInternalRaftRequestOnce` in `v3_server.go`). So the same data at two positions is never a client's retry.
+    fn note_write(&mut self, event: &ProtocolEvent, entry: &Entry, trace: &mut Trace) {
+        // Other entries may be empty, or have no such id.
+        let Some(Command::Write(_)) = entry.command else { return };
+        let Some(earlier) = self.writes.insert(entry.hash, entry.position) else { return };
+        let LogPosition { term, index } = entry.position;
+        let explanation = vec![
+            format!("Entry {} of term {} was a write.", earlier.index, earlier.term),
+            format!(
+                "At {:.3} s {} had the same request, with the same id, as entry {index} of term {term}.",
+                seconds(event.at),
+                event.member.name()
+            ),
+            "etcd applies every committed entry, so the write can take effect twice.".to_owned(),
+        ];
+        let is_related = |step: &ProtocolEvent| has_entry(step, earlier.index..=earlier.index) || has_entry(step, index..=index);
+        trace.report(&REPEATED_ENTRY, Anomaly::of_member(event.member, explanation), is_related);
     }
 
     /// An entry that a member must still have when it votes in this term: one that the last leader created and the member acknowledged.

@@ -245,6 +245,18 @@ fn a_synced_entry_must_be_the_one_that_was_sent_and_a_recovered_one_may_be_torn(
 }
 
 #[test]
+fn a_request_has_one_entry_but_a_retry_has_its_own_and_empty_entries_are_all_alike() {
+    let kinds = |command, hashes: [u64; 2]| {
+        let mut script = Script::new();
+        script.replicate(M1, M2, at(2, 2), Entry { hash: hashes[0], command, ..entry(2, 3) });
+        script.replicate(M1, M2, at(2, 3), Entry { hash: hashes[1], command, ..entry(2, 4) }).kinds()
+    };
+    let write = Some(Command::write(b"a", b"1"));
+    assert_eq!(kinds(write, [7, 7]), ["repeated_entry"]);
+    assert!(kinds(write, [7, 8]).is_empty() && kinds(None, [7, 7]).is_empty());
+}
+
+#[test]
 fn a_commit_needs_an_acknowledgement_that_was_not_dropped() {
     let mut script = Script::new();
     script.append(M1, M2, at(2, 2), entry(2, 3)).sync(M2, WalRecord::Entry(entry(2, 3))).accept(M2, M1, 2, 3).dropped();

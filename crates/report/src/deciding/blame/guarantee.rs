@@ -18,6 +18,7 @@ static GUARANTEES: &[(CheckName, &[&str], &str)] = &[
     (CheckName::Replicas, &["lost_after_restart"], "it lost data in a restart"),
     (CheckName::Replicas, &["different_content", "different_hash", "different_revision"], "its members hold different data"),
     (CheckName::Raft, &["committed_entry_replaced"], "it overwrote an entry that it had committed"),
+    (CheckName::Raft, &["repeated_entry"], "it put a request into its log twice"),
     (CheckName::Durability, &["response_before_sync", "ack_before_sync"], "it acknowledged writes before they were on disk"),
     (CheckName::RealTime, &["write_went_back"], "it put a write before one that had already finished"),
     (CheckName::RealTime, &["stale_read"], "it answered requests from outdated data"),
