@@ -21,6 +21,9 @@ const OPERATIONS_MIN: f64 = 200.0;
 /// The same for a percentile with fewer operations beyond it.
 const BEYOND_PERCENTILE_MIN: f64 = 10.0;
 
+/// However few the operations, chance does not explain a larger ratio than this.
+const RATIO_BEYOND_CHANCE: f64 = 10.0;
+
 /// The harms that no latency of purchases shows. They are compared if any run had them, and the other outcomes only if they are named.
 const HARMS: [FateMetric; 5] = [
     FateMetric::WaitedOverBound(Demand::Fans),
@@ -89,7 +92,7 @@ impl Measure {
         let runs_needed = match runs_needed {
             Some(_) if self.sides.are_pairs => runs_needed,
             Some(_) if self.sides.runs() < repetitions_min(metric) => runs_needed,
-            Some(_) if self.is_thin => Some(REPETITIONS_MIN),
+            Some(_) if self.is_thin && before.max(after) < before.min(after) * RATIO_BEYOND_CHANCE => Some(REPETITIONS_MIN),
             _ => None,
         };
         let [baseline_is_lower_bound, candidate_is_lower_bound] = self.are_lower_bounds;
