@@ -1,6 +1,6 @@
 //! Shortens a scenario that violated a promise: leaves out whatever it shows the same violation without.
 //!
-//! A change that is harmless by itself may not fit the rest of a scenario. Every changed scenario therefore goes through [`valid`], and one
+//! A change that is harmless by itself may not fit the rest of a scenario. Every changed scenario therefore goes through `valid`, and one
 //! that is still refused when its run begins, as for the order of its releases, only counts as not showing the violation.
 
 use std::cmp::Reverse;

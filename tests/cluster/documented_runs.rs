@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use ticketcd_report::resources::{HostResources, ResourcesResult};
 
 use crate::support::manual::{pages, value, words};
 use crate::support::{Prerequisite, Until, etcd_binary, read_json, require, ticketcd_binary};
@@ -309,7 +310,8 @@ fn copy_for_comparison(directory: &Path, names: &[&str]) {
         result["started"] = format!("2026-01-01T00:00:0{index}Z").into();
         // Other tests run beside it, and two seconds are little evidence; neither is what a comparison is documented with.
         (result["verdict"], result["exit_code"]) = ("pass".into(), 0.into());
-        result["resources"] = serde_json::to_value(ticketcd_report::RunResult::default().resources).unwrap();
+        let idle = HostResources { processors: 2.0, ..HostResources::default() };
+        result["resources"] = serde_json::to_value(ResourcesResult { host: Some(idle), ..ResourcesResult::default() }).unwrap();
         result["load"].as_object_mut().unwrap().remove("steady_state");
         fs::write(to.join("result.json"), serde_json::to_vec(&result).unwrap()).unwrap();
     }

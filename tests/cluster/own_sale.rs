@@ -116,6 +116,7 @@ async fn every_command_in_the_manual_that_has_a_dry_run_passes_it() {
     std::os::unix::fs::symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"), at.join("docs")).unwrap();
     fs::create_dir(at.join("bin")).unwrap();
     std::os::unix::fs::symlink(etcd_binary(), at.join("bin/etcd")).unwrap();
+    std::os::unix::fs::symlink(etcd_binary(), at.join("bin/old-etcd")).unwrap();
     let mut seen = BTreeSet::new();
     for (name, page) in pages() {
         for line in command_lines(&page) {

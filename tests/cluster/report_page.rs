@@ -127,5 +127,5 @@ fn a_gate_fails_a_candidate_with_a_violation_and_rejects_a_misspelt_metric() {
     let (output, line) = (gate("purchase.response.p99"), "Gate failed: the candidate run run had a violation.");
     output.expect_code(1);
     assert_eq!(output.stdout.lines().next(), Some(line));
-    assert!(fs::read_to_string(directory.path().join("gate.xml")).unwrap().contains(&format!("{line}</failure>")));
+    assert!(fs::read_to_string(directory.path().join("gate.xml")).unwrap().contains(&format!("<failure message=\"{line}\"")));
 }
