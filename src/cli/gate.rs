@@ -40,7 +40,7 @@ const SIDES: [&str; 2] = ["baseline", "candidate"];
 
 /// The two sides of a gate, and what it demands.
 pub(super) struct PairedPlan {
-    /// The first run of the baseline, and that of the candidate.
+    /// The baseline's first run and the candidate's first run.
     pub(super) runs: Vec<SeriesEntry>,
     pub(super) variants: Vec<VariantResult>,
     pub(super) gate: GatePlan,
@@ -135,7 +135,7 @@ pub(super) async fn run_pairs(plan: PairedPlan, flags: &RunFlags, judged: &Judge
 }
 
 struct Pairs<'a> {
-    /// What a run of the baseline is, and one of the candidate.
+    /// The templates for the runs of the baseline and the candidate.
     sides: Vec<SeriesEntry>,
     /// A seed for each pair that has not begun. Both of its runs get the same load.
     seeds: VecDeque<u64>,
@@ -164,8 +164,8 @@ impl Suite for Pairs<'_> {
             self.begin_pair();
         }
         Ok(self.pending.pop().map(|(side, run)| {
-            // Waiting for a steady state would give the two runs of a pair different lengths, and take the time of further pairs.
             let directory = Some(self.directory.join(&run.directory));
+            // Unlike a matrix, a gate doesn't wait for a steady state, because the two runs of a pair must be equally long.
             let options = RunOptions { directory, is_quiet: true, ..self.flags.options(run.scenario.clone(), run.seed) };
             ((side, run), options)
         }))

@@ -38,7 +38,7 @@ pub fn violations(result: &RunResult, scenario: &Scenario) -> Vec<Found> {
 }
 
 impl Found {
-    /// The form in which this violation is among those of another run, if it is. Its own kind is preferred to another face of its bug.
+    /// Finds this violation among another run's violations. It prefers the same kind of anomaly to another symptom of the same bug.
     pub fn recurrence<'run>(&self, violations: &'run [Self]) -> Option<&'run Self> {
         violations.iter().filter(|other| other.is_like(self)).min_by_key(|other| other.kind != self.kind)
     }

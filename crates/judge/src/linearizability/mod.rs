@@ -98,7 +98,7 @@
 //! case it takes exponential time in the number of concurrent operations. Every operation of unknown outcome stays concurrent with
 //! all later ones, so these are the most expensive. Those with the same action are interchangeable, and are tried only in the order of
 //! their calls. Objects are searched one by one, because linearizability is local: a history of several objects is linearizable exactly
-//! if that of each is.
+//! if each object's history is.
 
 #[cfg(test)]
 mod agreement;

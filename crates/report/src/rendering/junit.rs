@@ -80,8 +80,7 @@ pub(super) fn suite_of_missing_run(name: &str) -> TestSuite {
     of_run(suite(name, [case("run", name, error("not_run", "the suite ended before this run"))]))
 }
 
-/// Puts the name of the suite, which is that of its run, before the class of each case. GitLab and Jenkins identify a test by its class
-/// and its name, and don't show its suite.
+/// Prefixes each case's class with the run's name. GitLab and Jenkins identify a test by its class and its name, and don't show its suite.
 fn of_run(mut suite: TestSuite) -> TestSuite {
     for case in &mut suite.test_cases {
         case.set_classname(format!("{}.{}", suite.name.as_str(), case.classname.as_deref().unwrap_or_default()));

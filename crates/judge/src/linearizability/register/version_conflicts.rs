@@ -123,7 +123,7 @@ impl Gaps {
         gaps
     }
 
-    /// Every version up to that of an operation was written before the operation returned, each by another write.
+    /// If an operation reports version N, then versions 1 to N were written before it returned, each by a different write.
     fn conflict(&self, action: VersionedAction, version: Version, done: u64) -> Option<VersionConflict> {
         let too_few = |value, needed, called| (needed > called).then_some(VersionConflict::TooFewWrites { value, needed, called });
         let needed = version - self.first - count_up_to(&self.acknowledged, version);
