@@ -142,7 +142,7 @@ struct Pairs<'a> {
     /// The runs of the current pair that have not begun, each with the position of its side.
     pending: Vec<(usize, SeriesEntry)>,
     finished: [Vec<Run>; 2],
-    /// The comparison of the runs so far, once both sides have one.
+    /// The comparison of the pairs so far.
     comparison: Option<Comparison>,
     began: Instant,
     pair_began: Instant,
@@ -183,8 +183,11 @@ impl Suite for Pairs<'_> {
             note_run(&finished, false);
         }
         self.finished[side].extend(read(&[finished.directory])?);
+        if !self.pending.is_empty() {
+            return Ok(ControlFlow::Continue(()));
+        }
         self.compare()?;
-        if let Some(comparison) = self.comparison.as_ref().filter(|_| self.pending.is_empty()) {
+        if let Some(comparison) = &self.comparison {
             self.longest_pair = self.longest_pair.max(self.pair_began.elapsed());
             let elapsed = seconds(self.began.elapsed().as_secs_f64());
             note_wrapped(&format!(
