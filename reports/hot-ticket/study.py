@@ -1,4 +1,4 @@
-"""Measures the study, and writes its figures, its charts and the generated parts of its page and of the README. `make study` runs it.
+"""Measures the study, and writes its figures, its charts and the generated parts of its page. `make study` runs it.
 
     study.py TICKETCD RUNS [distance]
 
@@ -302,7 +302,6 @@ def main(ticketcd: str, runs: Path, is_only_distance: bool) -> None:
 
     advice = recommendation(loads, setups, distance)
     replace(page, "recommendation", "\n".join(f"- {sentence}" for sentence in advice))
-    replace(HERE.parent.parent / "README.md", "study", "\n\n".join(advice[:2]))
     print("\n".join(advice))
     if is_only_distance:
         return
