@@ -259,3 +259,32 @@ fn repeated_runs_have_a_median_and_can_be_compared_and_run_again() {
     ticketcd(&["rerun", "first", "--out", "second"]).current_dir(directory.path()).run().expect_code(0);
     assert_eq!(runs(&matrix("second")), made);
 }
+
+#[test]
+#[ignore = "extended"]
+fn a_load_that_only_writes_is_read_back_although_the_member_stalls_as_the_load_ends() {
+    use std::io::{BufRead as _, BufReader};
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use nix::sys::signal::{Signal, kill};
+
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let script = format!("#!/bin/sh\necho $$ >{}/pid\nexec {} \"$@\"\n", at.display(), crate::support::etcd_binary().display());
+    fs::write(at.join("etcd"), script).unwrap();
+    fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
+    fs::write(at.join("mine.toml"), "name = 'mine'\ncluster.members = 1\nload = { buyers = 2, workload.kv = {}, timeout = '1s' }").unwrap();
+    let end = Until::Elapsed { time: "1s", because: "the load has to end while the member does not respond" };
+    let command = ticketcd(&["run", "mine.toml", "--etcd", "./etcd", "--out", "run"]).until(end).current_dir(at);
+    let mut child = command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::piped()).spawn();
+    let mut notes = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(notes.any(|line| line.contains("measuring")));
+    let member = nix::unistd::Pid::from_raw(fs::read_to_string(at.join("pid")).unwrap().trim().parse().unwrap());
+    kill(member, Signal::SIGSTOP).unwrap();
+    // The load, its last requests and the first read take a second each.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    kill(member, Signal::SIGCONT).unwrap();
+    let notes: Vec<String> = notes.collect();
+    child.wait().unwrap();
+    assert_eq!(crate::support::find_check(&read_json(&at.join("run/result.json")), "reads")["verdict"], "pass", "{notes:?}");
+}

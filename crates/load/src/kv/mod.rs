@@ -8,6 +8,7 @@ mod settings;
 mod watchers;
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rand::RngExt;
@@ -33,6 +34,9 @@ use super::workload::{ActiveWorkload, Opening, SeedError};
 
 /// The initial keys are written in transactions of at most this many keys.
 const SEED_BATCH_KEYS: u32 = 100;
+/// How often a client tries to read back its last write, and how long it pauses in between.
+const READ_BACK_ATTEMPTS: u32 = 5;
+const READ_BACK_PAUSE: Duration = Duration::from_millis(500);
 
 /// What the clients of the workload share.
 struct KvWorkload {
@@ -240,6 +244,19 @@ impl KvWorker {
         matches!(call_etcd(client, Purpose::KeepAlive, Request::LeaseKeepAlive { id }).await, CallOutcome::Ok(_))
     }
 
+    /// Reads a key that this client wrote. This may be the only read of the run, so it has to outlast an election or a stalled disk that
+    /// happens to come just as the load ends.
+    async fn read_back(&mut self, key: Blob) {
+        let interrupted = self.client.sink().interrupted().clone();
+        for attempt in 1..=READ_BACK_ATTEMPTS {
+            let outcome = call_etcd(&mut self.client, Purpose::Range, Request::Range(get(key.clone()))).await;
+            if matches!(outcome, CallOutcome::Ok(_)) || attempt == READ_BACK_ATTEMPTS {
+                return;
+            }
+            let Some(()) = interrupted.run_until_cancelled(tokio::time::sleep(READ_BACK_PAUSE)).await else { return };
+        }
+    }
+
     /// Reads every key, in one response or page by page. Returns whether all requests succeeded.
     async fn list(&mut self) -> bool {
         let mut range = self.shared.read_of(Range { limit: self.shared.settings.page_size.into(), ..self.shared.all_keys() });
@@ -280,7 +297,7 @@ impl Worker for KvWorker {
     fn close(mut self: Box<Self>) -> Pending<'static, ()> {
         Box::pin(async move {
             if let Some(key) = self.last_written_key.take() {
-                call_etcd(&mut self.client, Purpose::Range, Request::Range(get(key))).await;
+                self.read_back(key).await;
             }
             self.client.close().await;
         })
