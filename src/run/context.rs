@@ -73,7 +73,7 @@ pub(super) struct RunContext<'run> {
     /// Samples this machine.
     host: AbortOnDropHandle<()>,
     _database_sizes: AbortOnDropHandle<()>,
-    /// The clients' watches, if the mix has any and this process runs the load.
+    /// The clients' watches, if a workload that this process runs has any.
     pub(super) watches: Option<Watches>,
     /// The drivers, if the load runs in other processes.
     pub(super) drivers: Option<Arc<Drivers>>,

@@ -78,37 +78,37 @@ const REST_OF_SUITE: &[Embedded] = embed!(
     "verify-",
     [
         "api-faults",
+        "auth",
+        "coordination",
+        "power-loss",
+        "membership",
+        "watches",
+        "slow-apply",
+        "deposed",
+        "locks",
+        "missed-membership",
+        "restart",
+        "requests",
+        "votes",
         "rush",
         "backlog",
         "quota",
-        "power-loss",
-        "restart",
-        "locks",
         "crashes",
-        "votes",
         "wal-cut",
-        "auth",
-        "requests",
-        "coordination",
-        "watches",
         "recovery",
         "upkeep",
         "snapshot-install",
-        "slow-apply",
         "snapshots",
         "compaction",
         "defragment",
         "long-tail",
-        "deposed",
-        "membership",
-        "missed-membership",
         "five",
         "timers",
     ]
 );
 
-/// The suite of `ticketcd verify`, with what finds most bugs first. The runs before the rush take equally long, so that the rush soon has
-/// the machine to itself.
+/// The suite of `ticketcd verify`, broad before deep: the first runs are short, and each is about another area of etcd. The runs that
+/// need the machine to themselves, and the crash points, come afterwards.
 pub fn suite_files() -> impl Iterator<Item = &'static Embedded> {
     [FIRST_IN_SUITE, API, REST_OF_SUITE, CANARIES].into_iter().flatten()
 }

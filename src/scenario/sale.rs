@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn a_fault_cannot_follow_one_that_comes_later_in_the_sale() {
         let error = with("hard-concert", &["fault.3.when.event.sold=20%"]).unwrap_err();
-        assert!(error.contains("waits for 20% of the sale, but follows a fault at 35%"), "{error}");
+        assert!(error.contains("waits for 20% of the sale, but follows a fault at 27%"), "{error}");
         assert!(with("hard-concert", &["fault.0.at=1s"]).unwrap_err().contains("a fast sale would pass"));
         with("hard-concert", &["fault.3.at=1s"]).unwrap();
     }

@@ -77,8 +77,8 @@ impl Scenario {
     fn numbered_faults(&self) -> Vec<usize> {
         let random = self.random_faults.as_ref().filter(|_| !self.load.ends_with_faults);
         let certain_until = random.map_or(Duration::MAX, |random| random.from.0);
-        let due = Plan::due_times(&self.faults);
-        due.iter().positions(|due| *due <= certain_until).sorted_by_key(|position| due[*position]).collect()
+        let times = Plan::expected_times(&self.faults);
+        times.iter().positions(|time| *time <= certain_until).sorted_by_key(|position| times[*position]).collect()
     }
 
     /// `renumber` returns the new number of a fault, or the reason why the fault is gone.

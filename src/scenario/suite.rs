@@ -255,11 +255,11 @@ mod tests {
         let with = |has: fn(&Scenario) -> bool| whole.iter().filter(|scenario| has(scenario)).map(short_name).join(" ");
         assert_eq!(with(|scenario| scenario.verify.alone), "rush backlog quota");
         assert_eq!(with(|scenario| scenario.verify.in_background), "timers");
-        assert_eq!(with(|scenario| scenario.verify.any_size), "sale api power-loss restart locks coordination");
+        assert_eq!(with(|scenario| scenario.verify.any_size), "sale api coordination power-loss locks restart");
         assert_eq!(with(|scenario| scenario.verify.needed == Needed::Always), "kubernetes sale api locks requests");
         assert_eq!(whole.iter().filter(|scenario| scenario.verify.needed == Needed::IfAffected).count(), 18);
         let anywhere = loaded(&[RunsOn::Any]);
-        assert_eq!(anywhere.iter().map(short_name).join(" "), "sale api api-faults power-loss restart locks crashes votes wal-cut");
+        assert_eq!(anywhere.iter().map(short_name).join(" "), "sale api api-faults power-loss locks restart votes crashes wal-cut");
         assert_eq!(names(&[RunsOn::CompatibleStore]).unwrap(), ["verify-kubernetes"]);
     }
 

@@ -181,22 +181,25 @@ mod alone {
         for message in ["finished scheduled compaction", "finished defragmenting", "applied snapshot", "promote member"] {
             assert!(logs.iter().any(|log| log.contains(message)), "no member logged {message:?}");
         }
+        let result = read_json(&out.path().join("result.json"));
+        let faults = result["faults"].as_array().unwrap();
+        let sold = faults.iter().map(|fault| fault["tickets_sold"].as_u64().unwrap()).collect_vec();
+        let shares = [300, 1_500, 2_700, 3_800, 4_500, 4_600, 4_800, 6_000, 7_000, 7_000, 8_700];
+        assert_eq!(sold.len(), shares.len() + 3);
+        // Cancellations in flight can take the count a little below the share that triggered the fault.
+        assert!(sold.iter().zip(shares).all(|(sold, share)| (share - 50..share + 700).contains(sold)), "{sold:?}");
+        assert!(sold[shares.len()..].iter().all(|sold| (9_500..10_000).contains(sold)), "{sold:?}");
+        // Only the second transfer and the slow disk of m3 are meant to overlap with other faults.
         let is_injection = |event| match event {
+            Event::Fault(FaultEvent { fault: 6 | 9, .. }) => None,
             Event::Fault(FaultEvent { stage: FaultStage::Injected { .. }, .. }) => Some(true),
             Event::Fault(FaultEvent { stage: FaultStage::Healed { .. }, .. }) => Some(false),
             _ => None,
         };
-        assert_eq!(events(out.path()).filter_map(is_injection).collect_vec(), [true, false].repeat(8));
-        let result = read_json(&out.path().join("result.json"));
-        let sold = result["faults"].as_array().unwrap().iter().map(|fault| fault["tickets_sold"].as_u64().unwrap()).collect_vec();
-        // Cancellations in flight can take the count a little below the share that triggered the fault.
-        assert!(
-            matches!(
-                sold[..],
-                [250..1_000, 1_950..2_700, 3_450..4_200, 4_950..5_700, 6_950..7_700, 8_450..9_200, 9_500..10_000, 9_500..10_000]
-            ),
-            "{sold:?}"
-        );
+        assert_eq!(events(out.path()).filter_map(is_injection).collect_vec(), [true, false].repeat(12));
+        for (check, evidence) in [("watch", "events"), ("leases", "expiries_judged"), ("durability", "restarts")] {
+            assert!(find_check(&result, check)["evidence"][evidence].as_u64() > Some(0), "{check} has no {evidence}");
+        }
         assert!(result["load"]["cancelled"].as_u64() > Some(0));
         let purposes: HashSet<_> =
             events(out.path()).filter_map(|event| if let Event::Invoke(invoke) = event { Some(invoke.purpose) } else { None }).collect();

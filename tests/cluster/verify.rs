@@ -59,7 +59,7 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
         ("out/junit.xml", "<testsuite name=\"sale\""),
         ("out/junit.xml", "<error message=\"the suite ended before this run\" type=\"not_run\""),
         ("out/report.html", "sale/report.html"),
-        ("out/report.html", "Not run: api, api-faults, rush,"),
+        ("out/report.html", "Not run: api, api-faults, auth,"),
         ("out/report.html", "etcd#22294"),
         ("out/report.html", "sale: members="),
         ("out/report.html", "pairs of settings"),

@@ -502,6 +502,21 @@ impl<Value: Recorded> Recorded for Box<Value> {
     }
 }
 
+/// It is recorded as a `Vec` is.
+impl Recorded for Box<[String]> {
+    fn encode(&self, output: &mut Output) {
+        self.to_vec().encode(output);
+    }
+
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        Vec::decode(input).map(Vec::into_boxed_slice)
+    }
+
+    fn visit(&mut self, field: &str, visitor: &mut dyn Visitor) {
+        self.iter_mut().for_each(|element| element.visit(field, visitor));
+    }
+}
+
 impl<First: Recorded, Second: Recorded> Recorded for (First, Second) {
     fn encode(&self, output: &mut Output) {
         let (first, second) = self;

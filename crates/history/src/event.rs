@@ -239,7 +239,7 @@ pub struct MemberStatus {
     /// Size of its database file, bytes.
     pub database_bytes: i64,
     /// Alarms and other complaints.
-    pub errors: Vec<String>,
+    pub errors: Box<[String]>,
     /// Its versions. Records of earlier builds of the tool lack them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub versions: Option<Box<MemberVersions>>,
@@ -250,10 +250,14 @@ pub struct MemberStatus {
     /// The part of its database file that is not free, in bytes; 0 in records of earlier builds of the tool.
     #[serde(default, skip_serializing_if = "is_default")]
     pub database_in_use_bytes: i64,
+    /// Whether it takes itself for a learner. False where the status does not say, and in records of earlier builds of the tool.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_learner: bool,
 }
 
 recorded!(MemberStatus {
-    member_id, leader_id, raft_term, applied_index, revision, database_bytes, errors; versions, leader_term, database_in_use_bytes
+    member_id, leader_id, raft_term, applied_index, revision, database_bytes, errors;
+    versions, leader_term, database_in_use_bytes, is_learner
 });
 
 impl MemberStatus {

@@ -21,6 +21,8 @@ pub const STARTING: &str = r#""msg":"starting an etcd server""#;
 pub const BACKEND_CLOSING: &str = r#""msg":"closing old backend file""#;
 /// The last message of the same function.
 pub const SNAPSHOT_APPLIED: &str = r#""msg":"applied snapshot""#;
+/// Raft has been given the log that the member read from its WAL (`newRaft` in the Raft library's `raft.go`).
+pub const RAFT_STARTED: &str = r#""msg":"newRaft "#;
 
 /// A defragmentation whose end is missing from the log would count as interrupted.
 const DEFRAGMENTATION: &str = "defragment";
@@ -38,7 +40,7 @@ pub fn is_harmless(line: &str) -> bool {
 
 /// Whether a line marks a step in a healthy member's life that the checks need to know of.
 pub fn is_milestone(line: &str) -> bool {
-    STOPPING.iter().chain(&[STARTING, BACKEND_CLOSING, SNAPSHOT_APPLIED, DEFRAGMENTATION]).any(|words| line.contains(words))
+    STOPPING.iter().chain(&[STARTING, BACKEND_CLOSING, SNAPSHOT_APPLIED, RAFT_STARTED, DEFRAGMENTATION]).any(|words| line.contains(words))
 }
 
 /// Whether a line is certain to mean nothing to the checks.

@@ -158,7 +158,7 @@ pub struct Background {
     pub clients: u32,
     /// Mean pause between two operations of a client.
     pub think: Span,
-    /// The workload to run. It must not use watches, locks or users.
+    /// The workload to run. It must not use locks or users. If the buyers have stock boards, its watches count towards `load.boards.open_max`.
     pub workload: Workload,
 }
 

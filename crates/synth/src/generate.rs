@@ -80,11 +80,17 @@ pub fn write_run(directory: &Path, info: &RunInfo, size: &Size, mutation: Option
 
 /// A log without anything unusual, or with the mutation.
 fn member_log(mutation: Option<Mutation>, member: MemberIndex) -> String {
-    let line = |level: &str, words: &str| format!("{{\"level\":\"{level}\",\"ts\":\"2026-05-01T20:00:01.000Z\",\"msg\":\"{words}\"}}\n");
+    let line_at = |time: &str, level: &str, words: &str| format!("{{\"level\":\"{level}\",\"ts\":\"{time}\",\"msg\":\"{words}\"}}\n");
+    let line = |level: &str, words: &str| line_at("2026-05-01T20:00:01.000Z", level, words);
     let worst = match mutation.filter(|_| member == BROKEN) {
         Some(Mutation::LogPanic) => line("panic", "unexpected error during txn"),
         Some(Mutation::LogFatal) => line("fatal", "failed to find database snapshot file"),
         Some(Mutation::LogCorruption) => line("error", "data corruption detected"),
+        // The restart is the last step of a run of any length.
+        Some(Mutation::OverwrittenTail) => {
+            let raft = "newRaft 1002 [peers: [], term: 3, commit: 3, applied: 0, lastindex: 6, lastterm: 2]";
+            line("info", "starting an etcd server").repeat(2) + &line_at("2026-05-02T20:00:00.000Z", "info", raft)
+        }
         _ => String::new(),
     };
     line("info", "ready to serve client requests") + &worst

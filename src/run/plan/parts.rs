@@ -40,7 +40,7 @@ pub(in crate::run) struct StartPart<'plan> {
     pub has_drivers: bool,
     /// The recording proxy's URLs, which the members advertise as their own if a user's program is the load.
     pub proxy_urls: Option<&'plan [String]>,
-    /// The clients' watches, if the workload has any and this process runs it.
+    /// The clients' watches, if a workload that this process runs has any. Background clients share those of the buyers.
     pub watches: Option<Watchers>,
     pub request_timeout: Duration,
     pub keys: &'plan Keyspace,
@@ -167,12 +167,13 @@ impl RunPlan {
 
     pub(in crate::run) fn start(&self) -> StartPart<'_> {
         let load = &self.scenario.load;
+        let own_watches = if self.origin == LoadOrigin::Workers { load.watches() } else { None };
         StartPart {
             cluster: &self.scenario.cluster,
             faults: &self.faults,
             has_drivers: self.origin == LoadOrigin::Drivers,
             proxy_urls: self.exec().map(|exec| exec.urls.as_slice()),
-            watches: if self.origin == LoadOrigin::Workers { load.watches() } else { None },
+            watches: own_watches.or_else(|| load.background_load()?.watches()),
             request_timeout: load.timeout.0,
             keys: &self.keys,
             directory: &self.directory,

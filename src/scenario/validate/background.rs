@@ -33,10 +33,6 @@ pub(super) fn background(Scenario { load, cluster, .. }: &Scenario) -> Checked {
             Problem::new(WORKLOAD, "background clients cannot take locks or change users, which would get mixed up with the shop's");
         return Err(problem.help("use `api`, `kv` or `kubernetes`"));
     }
-    if settings.watches().is_some() {
-        let problem = Problem::new(WORKLOAD, "background clients cannot open watches");
-        return Err(problem.help("set the workload's `watch` or `watchers` to 0; to add watches to a sale, set load.mix.board"));
-    }
     Ok(())
 }
 
@@ -49,10 +45,10 @@ mod tests {
         let with = |setting: &str| parse("mine", &format!("name = 'mine'\nload.background.clients = 2\n{setting}"));
         with("").unwrap();
         with("load.background.workload.kv = {}").unwrap();
+        with("load.background.workload.api = {}").unwrap();
         for (setting, complaint) in [
             ("load.workload.kv = {}", "only beside the ticket shop"),
             ("load.background.workload = 'shop'", "a second shop"),
-            ("load.background.workload.api = {}", "cannot open watches"),
             ("load.background.workload.api = { watch = 0, keys = 1 }", "load.background.workload.api.keys"),
             ("load.background.workload.coordination = {}", "cannot take locks"),
             ("load.background.workload.auth = {}", "or change users"),

@@ -401,7 +401,8 @@ impl Client {
             revision: header.revision(),
             database_bytes: response.db_size(),
             database_in_use_bytes: response.raft_used_db_size(),
-            errors: response.errors().to_vec(),
+            is_learner: response.is_learner(),
+            errors: response.errors().into(),
             versions: Some(Box::new(MemberVersions {
                 etcd: response.version().to_owned(),
                 storage: Some(response.storage_version()).filter(|version| !version.is_empty()).map(str::to_owned),

@@ -45,8 +45,9 @@ impl PublicStatus {
             revision: response.revision,
             database_bytes,
             database_in_use_bytes: in_use_bytes,
+            is_learner: false,
             // Alarms are in the status alone; a write reports that of a full database.
-            errors: Vec::new(),
+            errors: Box::default(),
             versions: None,
         })
     }

@@ -14,6 +14,7 @@ pub(crate) mod galloping;
 pub mod grounds;
 mod isolated_checks;
 pub mod key_space;
+pub(crate) mod member_log;
 pub mod phrase;
 pub(crate) mod reached;
 mod recorded_restore;
@@ -25,5 +26,6 @@ pub mod revision_log;
 pub mod shared_cluster;
 pub(crate) mod spill;
 pub mod verdict;
+pub(crate) mod wrong_field;
 
 pub use self::spill::Sorter;

@@ -250,6 +250,9 @@ pub struct Anomaly {
     /// The sentences with which a check of the shop began the explanation. They are needed only to write the brief, so they are not stored.
     #[serde(skip)]
     pub phrases: Vec<Phrase>,
+    /// What exactly was wrong, in a sentence without keys or values. It is needed only to write the brief, so it is not stored.
+    #[serde(skip)]
+    pub clue: Option<String>,
     /// In a sale, a shorter explanation that speaks of buyers and seats instead of keys and requests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub brief: Vec<String>,
@@ -265,6 +268,12 @@ pub struct Anomaly {
     pub orders: Vec<String>,
     /// The members it is about.
     pub members: Vec<String>,
+    /// Of several members, the one whose response is wrong or that differs from all others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspect: Option<String>,
+    /// What that member, or else each of the members, had just done, such as a restart: a sentence for each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lead_up: Vec<String>,
     /// The watch it is about: its number in the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watch: Option<u32>,

@@ -113,6 +113,10 @@ impl Check for Divergence {
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         self.decide_beyond(0);
+        // A member is the odd one out only if all others have delivered the revision.
+        for (_, anomaly) in self.anomalies.shown_mut().filter(|(_, anomaly)| anomaly.members.len() < end.info.members.len()) {
+            anomaly.suspect = None;
+        }
         let log = end.log;
         let counts = evidence([("revisions", log.revisions), (DELIVERIES_COMPARED.name, log.compared)]);
         let lacking = match (log.revisions, log.members, log.compared) {
@@ -162,8 +166,12 @@ fn describe(disagreement: &Disagreement, members: &[MemberIndex]) -> Anomaly {
         None => explanation.push(format!("On {who} it {}.", changes_in_words(events, &[]))),
     }
     let keys = events.iter().chain(other_events.iter().flatten()).map(|event| event.kv.key.to_text()).sorted().dedup().collect_vec();
+    let suspect = match (others.as_slice(), members) {
+        ([alone], [_, _, ..]) | ([_, _, ..], [alone]) => Some(alone.name()),
+        _ => None,
+    };
     let members = others.iter().chain(members).sorted().dedup().map(|member| member.name()).collect();
-    Anomaly { explanation, severity: keys.len() as u64, revision: Some(*revision), keys, members, ..Anomaly::default() }
+    Anomaly { explanation, severity: keys.len() as u64, revision: Some(*revision), keys, members, suspect, ..Anomaly::default() }
 }
 
 /// The events that the other side lacks, in words.
@@ -188,5 +196,10 @@ fn in_words(event: &WatchEvent, others: &[WatchEvent]) -> String {
     let other = others.iter().find(|other| !other.deleted && other.kv.key == kv.key);
     let around = other.map_or(0, |other| first_difference(value, other.kv.value.as_bytes()));
     let shown = excerpt(value, around);
-    format!("puts {key} = {shown} (version {}, created at revision {})", kv.version, kv.create_revision)
+    let lease = match kv.lease {
+        _ if other.is_none_or(|other| other.kv.lease == kv.lease) => String::new(),
+        0 => ", without a lease".to_owned(),
+        lease => format!(", with lease {lease:x}"),
+    };
+    format!("puts {key} = {shown} (version {}, created at revision {}{lease})", kv.version, kv.create_revision)
 }

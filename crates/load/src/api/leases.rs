@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use ticketcd_base::settings::generator::Generator;
+use ticketcd_history::Blob;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;
@@ -93,7 +94,8 @@ impl ApiWorker {
     /// It gives up at the first request that gets no response.
     pub(super) async fn revoke_all_leases(&mut self) {
         let Leases { short, abandoned, long } = std::mem::take(&mut self.leases);
-        for id in long.into_iter().chain(short).chain(abandoned) {
+        let session = self.session.take().map(|session| session.lease);
+        for id in session.into_iter().chain(long).chain(short).chain(abandoned) {
             if !self.send_lease_request(Request::LeaseRevoke { id }).await {
                 return;
             }
@@ -107,7 +109,7 @@ impl ApiWorker {
 
     /// Grants a lease, with an id that either etcd or this worker chooses, and attaches up to three keys to it. Returns the id, or `None`
     /// if the grant failed.
-    async fn grant_lease_with_keys(&mut self, ttl: i64) -> Option<i64> {
+    pub(super) async fn grant_lease_with_keys(&mut self, ttl: i64) -> Option<i64> {
         // On an existing cluster, the client chooses an id that the clean-up recognises.
         let is_guest = self.client.sink().guest().is_some();
         let mut random = self.random();
@@ -135,8 +137,18 @@ impl ApiWorker {
 
     /// Puts a key that is attached to the lease. Returns whether etcd responded.
     async fn attach_key(&mut self, lease: i64) -> bool {
+        let key = self.random_key_of(lease);
+        self.attach(key, lease).await
+    }
+
+    pub(super) fn random_key_of(&mut self, lease: i64) -> Blob {
         let number = self.random().number(0..KEYS_PER_LEASE);
-        let attached = Put { lease, ..put(self.shared.keys.lease_key(lease, number), self.values.next_unique()) };
+        self.shared.keys.lease_key(lease, number)
+    }
+
+    /// Puts this key with the lease. Returns whether etcd responded.
+    pub(super) async fn attach(&mut self, key: Blob, lease: i64) -> bool {
+        let attached = Put { lease, ..put(key, self.values.next_unique()) };
         self.send_lease_request(Request::Put(attached)).await
     }
 

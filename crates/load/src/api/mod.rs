@@ -9,6 +9,7 @@ mod keys;
 mod leases;
 mod recreation;
 mod requests;
+mod session;
 mod settings;
 mod watches;
 
@@ -30,6 +31,7 @@ use ticketcd_history::request::{Compact, Delete, KeyValue, Range, Request, Respo
 use self::keys::Keys;
 use self::leases::Leases;
 use self::requests::RequestGenerator;
+use self::session::Session;
 pub use self::settings::ApiSettings;
 use super::choice::Weights;
 use super::worker::{Pending, Values, Worker, call_etcd, record_operation_end};
@@ -72,6 +74,7 @@ struct ApiWorker {
     rng: ChaCha8Rng,
     values: Values,
     leases: Leases,
+    session: Option<Session>,
     /// A few neighbouring shared keys, as this worker last read them.
     recently_read: Vec<KeyValue>,
 }
@@ -122,7 +125,7 @@ impl ActiveWorkload for ApiWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let rng = stream(self.seed, "choices", number);
         let values = Values::for_load_worker(number, VALUE_BYTES);
-        Box::new(ApiWorker { shared: self, client, rng, values, leases: Leases::default(), recently_read: Vec::new() })
+        Box::new(ApiWorker { shared: self, client, rng, values, leases: Leases::default(), session: None, recently_read: Vec::new() })
     }
 
     /// Leaves the large values to the first process.
@@ -152,7 +155,11 @@ impl ApiWorker {
             Purpose::Invalid => self.generate_and_send(purpose, invalid::random_invalid_request).await,
             _ => self.read_random_range().await,
         };
-        record_operation_end(&self.client, purpose, due, sent, responded).await
+        record_operation_end(&self.client, purpose, due, sent, responded).await;
+        if self.shared.settings.sessions {
+            self.maintain_session().await;
+        }
+        responded
     }
 
     /// Samples numbers and choices from this worker's random stream.

@@ -46,6 +46,10 @@ pub struct ApiSettings {
     pub delete: u32,
     /// Weight of lease operations: grant, attach, keep alive, inspect, list, revoke, and leave to expire.
     pub lease: u32,
+    /// Let each client also keep one lease with a TTL of 3 s alive throughout the load, between its operations. It attaches keys to that
+    /// lease, and takes them off again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sessions: bool,
     /// Weight of new watches. They may start in the past or the future, and may be filtered, fragmented or read slowly.
     pub watch: u32,
     /// Percentage of new watches that are read slowly, which forces the member to hold back their events.
@@ -76,6 +80,7 @@ impl Default for ApiSettings {
             txn: 26,
             delete: 4,
             lease: 18,
+            sessions: false,
             watch: 3,
             slow_watch_percent: 3,
             watch_back_max: 500,
@@ -145,7 +150,7 @@ impl WorkloadSettings for ApiSettings {
                     .adding_at_most(f64::from(plan.clients) * LEASED_KEYS_PER_CLIENT),
                 key_bytes: KEY_BYTES,
             },
-            leases: Leases { expiring: Amount::growing(0.0, fraction(self.lease) * ABANDONING_SHARE), ..Leases::held(plan.clients * 3) },
+            leases: Leases { expiring: Amount::growing(0.0, fraction(self.lease) * ABANDONING_SHARE), ..Leases::held(plan.clients * (3 + u32::from(self.sessions))) },
             watches: self.watches().map_or(0, |watches| watches.open_max),
             read_bytes: large_bytes,
             blocked: Blocked::None,

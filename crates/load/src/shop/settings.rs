@@ -119,7 +119,7 @@ impl ShopSettings<'_> {
 
     fn shop_workload(&self, plan: &WorkloadPlan<'_>, watches: Option<Watches>, shop: Shop, catalogue: &Catalogue) -> ShopWorkload {
         let order_generator = OrderGenerator::new(*self, plan.dataset.popularity, catalogue);
-        let watches = watches.map(|watches| WatchWorkload::new(watches, plan.housekeeping));
+        let watches = watches.map(|watches| WatchWorkload::new(watches, plan.housekeeping, self.strategy.layout()));
         let crowds = Crowds::new(catalogue, plan.seed, self.buyers, plan.duration);
         ShopWorkload { crowds, ..ShopWorkload::new(*self, plan.seed, shop, order_generator, watches) }
     }

@@ -249,6 +249,8 @@ pub enum About {
     SellOut,
     /// It gives the `time_scale`.
     TimeScale,
+    /// It describes what stock etcd does in any such run.
+    StockBehaviour,
     /// Anything else.
     Other,
 }

@@ -6,6 +6,7 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::left_out::LeftOutMember;
+use ticketcd_history::names::CheckName;
 use ticketcd_judge::core::cause::Standing;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, LogLine};
 use ticketcd_judge::explain;
@@ -53,7 +54,7 @@ pub struct Verification {
     /// The runs that were given a second try.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repeated: Vec<RepeatedRun>,
-    /// The runs that did not pass, in the order in which they ended.
+    /// The runs that did not pass, with the most telling violation first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<FailedRun>,
 }
@@ -78,12 +79,30 @@ pub struct FailedRun {
     pub verdict: RunVerdict,
     /// What happened, in sentences: its main violation with the first instance of it, or else its reasons.
     pub explanation: Vec<String>,
+    /// How directly its main violation points to the mistake in etcd.
+    #[serde(default)]
+    pub clue: Clue,
     /// The other checks that found violations.
     pub also_failed: Vec<String>,
     /// The panic or fatal error that a member logged.
     pub crash: Option<Crash>,
     /// The known bugs that its violations match. None where that has no meaning: without a violation, or on a store that is not etcd.
     pub known_bugs: Option<Vec<MatchedBug>>,
+}
+
+/// What a violation says about its cause, from the most telling to the least.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Clue {
+    /// A member broke a rule of Raft or of the WAL, and the violation shows the step in which it did.
+    BrokenRule,
+    /// A member logged why it failed.
+    LoggedFailure,
+    /// A response, an event or a member's data was wrong at a known revision.
+    WrongData,
+    /// Something else went wrong. For example, a member stopped serving, or the members differed in the end.
+    #[default]
+    Symptom,
 }
 
 /// A panic, a fatal error or a report of corruption in a member's log.
@@ -114,12 +133,12 @@ impl FailedRun {
         // A member's own last words say more than what the checks saw of its end.
         let crash = violations.iter().find_map(|(finding, group)| Some((*finding, Crash::new(group, result)?)));
         let main = violations.iter().min_by_key(|found| standing(found) != Standing::Violation);
-        let (shown, explanation) = match (&crash, main) {
-            (Some((finding, _)), _) => (*finding, Vec::<String>::new()),
+        let (shown, clue, explanation) = match (&crash, main) {
+            (Some((finding, _)), _) => (*finding, Clue::LoggedFailure, Vec::<String>::new()),
             (None, Some((finding, group))) => {
-                let sentences =
-                    [Statement::Violation { finding, group, known: &result.known }.to_string(), group.first.explanation.join(" ")];
-                (*finding, sentences.into())
+                let instance = group.first.explanation.iter().chain(&group.first.lead_up).join(" ");
+                let sentences = [Statement::Violation { finding, group, known: &result.known }.to_string(), instance];
+                (*finding, Clue::of(finding, group), sentences.into())
             }
             (None, None) => return failed,
         };
@@ -131,7 +150,18 @@ impl FailedRun {
             let matches = signed.chain(same_panic.map(|bug| (bug.name, false))).unique_by(|(name, _)| *name);
             matches.map(|(name, has_signature)| MatchedBug { name: name.to_owned(), has_signature }).collect()
         });
-        Self { explanation, also_failed, crash: crash.map(|(_, crash)| crash), known_bugs, ..failed }
+        Self { explanation, clue, also_failed, crash: crash.map(|(_, crash)| crash), known_bugs, ..failed }
+    }
+}
+
+impl Clue {
+    fn of(finding: &Finding, group: &AnomalyGroup) -> Self {
+        match finding.check() {
+            CheckName::Raft | CheckName::Durability => Self::BrokenRule,
+            CheckName::Replicas => Self::Symptom,
+            _ if group.first.revision.is_some() => Self::WrongData,
+            _ => Self::Symptom,
+        }
     }
 }
 
@@ -181,6 +211,8 @@ impl Verification {
             self.reasons.push(format!("{name}: {}", result.reasons.join(" ")));
             self.reasons.extend(result.first_violation(None).map(|group| group.first.explanation.join(" ")));
             self.failures.push(FailedRun::new(name, result));
+            // Of two violations that are equally telling, the one that has set off fewer other checks is easier to follow.
+            self.failures.sort_by_key(|failed| (failed.verdict != RunVerdict::Violation, failed.clue, failed.also_failed.len()));
         }
         let of_store: Vec<String> = explain::store(&result.etcd).into_iter().filter(|note| !self.notes.contains(note)).collect();
         self.notes.splice(0..0, of_store);
@@ -221,5 +253,38 @@ impl Verification {
     pub(crate) fn decide(&mut self, worst: RunVerdict, exit_code: u8, is_complete: bool) {
         self.verdict = if worst == RunVerdict::Pass && !is_complete { RunVerdict::Unknown } else { worst };
         self.exit_code = if exit_code == 0 { self.verdict.exit_code() } else { exit_code };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_judge::core::verdict::{Anomaly, Verdict};
+
+    use super::*;
+
+    fn violated(check: &str, kind: &str, revision: Option<i64>) -> RunResult {
+        let first = Anomaly { revision, ..Anomaly::default() };
+        let finding = Finding {
+            name: check.to_owned(),
+            verdict: Verdict::Violation,
+            reason: None,
+            grounds: None,
+            evidence: Default::default(),
+            anomalies: vec![AnomalyGroup { kind: kind.to_owned(), count: 1, first, ..AnomalyGroup::default() }],
+            revenue: Vec::new(),
+            stock: Vec::new(),
+            sales: None,
+        };
+        RunResult { verdict: RunVerdict::Violation, reasons: vec![kind.to_owned()], checks: vec![finding], ..RunResult::default() }
+    }
+
+    #[test]
+    fn the_most_telling_failure_comes_first_whichever_run_ends_first() {
+        let mut suite = Verification::default();
+        suite.add("unknown", &RunResult { verdict: RunVerdict::Unknown, reasons: vec!["?".to_owned()], ..RunResult::default() });
+        suite.add("stuck", &violated("recovery", "stuck_member", None));
+        suite.add("stale", &violated("real_time", "stale_read", Some(7)));
+        suite.add("unconfirmed", &violated("raft", "unconfirmed_read", None));
+        assert_eq!(suite.failures.iter().map(|failed| &failed.run).join(" "), "unconfirmed stale stuck unknown");
     }
 }

@@ -8,11 +8,14 @@ use ticketcd_judge::not_checked::NotChecked;
 use ticketcd_judge::program::{WARNINGS, kinds};
 
 use super::Facts;
+use crate::deciding::blame::Blame;
 use crate::deciding::blame::Cause;
 use crate::deciding::program::ProgramResult;
+use crate::deciding::result::kind_of;
 use crate::deciding::waivers::{self, WaiverState};
 use crate::numbers::{count, counted};
 use crate::table::Outcome;
+use ticketcd_judge::checks::is_of_shop;
 
 /// A check that ran.
 pub(crate) struct Check<'run> {
@@ -52,6 +55,13 @@ impl<'run> Facts<'run> {
             waived_as: waivers::is_waived(known, finding).then(|| waivers::waived_issues(known, finding).join(", ")),
         };
         self.result.checks.iter().map(check).collect()
+    }
+
+    /// What a kind of anomaly means. For a rule of the shop, that includes how to mend the shop, unless etcd has broken the rule for it.
+    pub(crate) fn meaning_with_advice(self, finding: &Finding, group: &AnomalyGroup) -> String {
+        let Some(kind) = kind_of(finding, group) else { return String::new() };
+        let would_blame_shop = is_of_shop(&finding.name) && !matches!(Blame::of(self.result), Blame::Shop { .. });
+        if would_blame_shop { kind.meaning.to_owned() } else { kind.in_full() }
     }
 
     /// The checks that had nothing to examine.

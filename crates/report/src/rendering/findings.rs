@@ -113,25 +113,27 @@ pub(crate) fn diagram(anomaly: &Anomaly) -> String {
 /// The sentences that introduce an anomaly at a glance. A brief, a table or a line of a log takes the place of its detailed explanation.
 pub(crate) fn short_sentences(anomaly: &Anomaly) -> Vec<String> {
     match (&anomaly.table, &anomaly.log_line, anomaly.members.first()) {
-        _ if !anomaly.brief.is_empty() => anomaly.brief.iter().cloned().chain(active_faults(anomaly)).collect(),
-        (Some(table), ..) => vec![table.caption.clone()],
+        _ if !anomaly.brief.is_empty() => anomaly.brief.iter().cloned().chain(circumstances(anomaly)).collect(),
+        (Some(table), ..) => [table.caption.clone()].into_iter().chain(anomaly.lead_up.iter().cloned()).collect(),
         (None, Some(line), Some(member)) => {
-            [format!("{member} logged: {}", line.message)].into_iter().chain(active_faults(anomaly)).collect()
+            [format!("{member} logged: {}", line.message)].into_iter().chain(circumstances(anomaly)).collect()
         }
         _ => sentences(anomaly, EXPLANATION_LINES_MAX),
     }
 }
 
-fn active_faults(anomaly: &Anomaly) -> Option<String> {
-    (!anomaly.faults.is_empty()).then(|| format!("Active faults: {}.", anomaly.faults.join("; ")))
+/// What the members had just done, and the faults that were active.
+fn circumstances(anomaly: &Anomaly) -> impl Iterator<Item = String> {
+    let faults = (!anomaly.faults.is_empty()).then(|| format!("Active faults: {}.", anomaly.faults.join("; ")));
+    anomaly.lead_up.iter().cloned().chain(faults)
 }
 
-/// The first sentences of an anomaly's explanation, up to a limit, followed by the faults that were active.
+/// The first sentences of an anomaly's explanation, up to a limit, followed by its circumstances.
 pub(crate) fn sentences(anomaly: &Anomaly, max: usize) -> Vec<String> {
     let mut sentences: Vec<String> = anomaly.explanation.iter().take(max).cloned().collect();
     if anomaly.explanation.len() > max {
         sentences.push(format!("… {} more sentences in result.json", anomaly.explanation.len() - max));
     }
-    sentences.extend(active_faults(anomaly));
+    sentences.extend(circumstances(anomaly));
     sentences
 }

@@ -82,7 +82,8 @@ pub(crate) fn overview(facts: Facts<'_>, choice: Choice) -> Vec<Line> {
         lines.add(if index == 0 { "Layout" } else { "" }, [line]);
     }
     lines.add("Watchers", details.watchers.map(|watchers| watchers.sentence()));
-    lines.add("Leases", details.lease_expiry.map(|expiry| expiry.sentence()));
+    // Background clients leave leases to expire all the time, and no figure here is about them.
+    lines.add("Leases", details.lease_expiry.filter(|_| details.background.is_none()).map(|expiry| expiry.sentence()));
     if facts.has_load() {
         add_diagnoses(&mut lines, facts, choice.diagnoses);
     }

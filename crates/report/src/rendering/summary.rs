@@ -311,7 +311,7 @@ impl<'run> Summary<'run> {
 
     fn notes(&mut self, label: &'static str) {
         // The tickets show the sell-out, and the heading has the time scale.
-        let is_obvious = |about: About| self.says_things_once && matches!(about, About::SellOut | About::TimeScale);
+        let is_obvious = |about: About| self.says_things_once && matches!(about, About::SellOut | About::TimeScale | About::StockBehaviour);
         let notes = self.facts.notes().into_iter().filter(|(about, _)| !is_obvious(*about));
         self.label_all(label, &notes.map(|(_, note)| note.to_owned()).collect_vec());
     }

@@ -30,7 +30,7 @@ locks and client watches apply only to runs that use those features.
 
 Every kind of anomaly has a description here, and most checks have an example. An example comes from a synthetic run into which one
 violation (a *mutation*) was injected, and it quotes the report on that run word for word. Anomalies that the simulated cluster cannot
-produce, such as those in Raft, the WAL or authorization, have no mutation.
+produce, such as those in authorization and most in Raft and the WAL, have no mutation.
 
 To see the full report on an anomaly, pass its mutation to `history generate`:
 

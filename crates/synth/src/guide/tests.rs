@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/cluster/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users, elections or scripts: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 93] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 92] = [
     ("conservation", "abandoned_reservation"),
     ("ledger", "unreadable_value"),
     ("refusal", "stopped_selling"),
@@ -43,7 +43,6 @@ const WITHOUT_EXAMPLE: [(&str, &str); 93] = [
     ("raft", "double_vote"),
     ("raft", "vote_for_stale_log"),
     ("raft", "entry_mismatch"),
-    ("raft", "repeated_entry"),
     ("raft", "commit_without_quorum"),
     ("raft", "committed_entry_replaced"),
     ("raft", "unconfirmed_read"),

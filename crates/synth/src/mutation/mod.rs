@@ -17,9 +17,9 @@ impl Mutation {
 
     /// Whether it happens where a run begins or ends, and needs no further operations.
     pub(crate) fn is_at_start_or_end(self) -> bool {
-        matches!(self.check(), "replicas" | "indexes" | "snapshot")
+        matches!(self.check(), "replicas" | "indexes" | "snapshot" | "raft" | "durability")
             || self.is_in_a_log()
-            || matches!(self, Self::DivergentOrder | Self::LostAtTheEnd | Self::DeliveryBelowStart)
+            || matches!(self, Self::DivergentOrder | Self::LostAtTheEnd | Self::DeliveryBelowStart | Self::LostPromotion)
     }
 
     /// Whether it happens in a member's log, not in the record.

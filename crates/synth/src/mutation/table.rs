@@ -326,6 +326,15 @@ mutations! {
     /// A member's process exits by itself and never comes back.
     Crash: Optimistic, "crash", "recovery", "crashed",
         "A third of the cluster is gone without an external fault. The next failure stops all sales.";
+    /// A member that was replaced and promoted is a learner again after a restart.
+    LostPromotion: Optimistic, "lost-promotion", "recovery", "lost_membership_change",
+        "The member serves no buyers, and the next failure can stop all sales.";
+    /// The leader appends the same request to its log twice.
+    RepeatedEntry: Optimistic, "repeated-entry", "raft", "repeated_entry",
+        "A write without a compare, such as a refund, takes effect twice.";
+    /// A member restarts with entries that a later leader had overwritten.
+    OverwrittenTail: Optimistic, "overwritten-tail", "durability", "wrong_log_after_restart",
+        "The member can help to elect a leader that lacks a confirmed purchase.";
     /// A member's log contains a panic.
     LogPanic: Optimistic, "log-panic", "logs", "panic",
         "This is a bug in etcd, even if the sales look correct.";

@@ -2,10 +2,11 @@
 
 use super::SaleGenerator;
 use crate::mutation::Mutation;
-use crate::run::{BROKEN, SECOND};
+use crate::run::{BROKEN, SECOND, member_id};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::audit::{AuditClosed, AuditStage};
 use ticketcd_history::event::{Event, MemberChange, Phase};
+use ticketcd_history::fault::{FaultEffect, FaultStage};
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::request::{Put, Request, ResponseBody};
 use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
@@ -52,6 +53,9 @@ impl SaleGenerator<'_> {
         if matches!(self.writer.plan.mutation, Some(Mutation::StalledWatch | Mutation::UnservedWatch)) {
             self.shop.wait(STALL);
         }
+        if self.writer.plan.mutation == Some(Mutation::LostPromotion) {
+            self.lose_promotion();
+        }
         self.shop.phase(Phase::Drain);
         self.heal();
         self.write_barrier();
@@ -68,6 +72,7 @@ impl SaleGenerator<'_> {
         self.shop.phase(Phase::Audit);
         self.read_snapshot(SnapshotStage::After);
         self.audit(AuditStage::Healed);
+        self.mutate_protocol();
         if !is_shared {
             let up = self.shop.etcd.up();
             for member in &up {
@@ -79,6 +84,22 @@ impl SaleGenerator<'_> {
         self.shop.wait(SECOND);
         self.shop.end();
         self.flush();
+    }
+
+    /// The broken member is replaced, and is a learner again after its next restart. It still applies the writes that follow.
+    fn lose_promotion(&mut self) {
+        self.heal();
+        let replacement = self.shop.inject("new_disk", BROKEN);
+        self.shop.fault(replacement, FaultStage::Effect(FaultEffect::MemberReplaced { member: BROKEN, id: member_id(BROKEN) }));
+        self.shop.heal(replacement, BROKEN);
+        let kill = self.shop.inject("kill", BROKEN);
+        self.shop.etcd.member(BROKEN).is_learner = true;
+        self.shop.heal(kill, BROKEN);
+        for round in 1..=2 {
+            self.shop.seed_batch(vec![(self.shop.keys().meta("round"), round.to_string().into())]);
+            self.shop.sample();
+        }
+        self.writer.plan.done();
     }
 
     /// Writes once at every member: when all have responded, everything before it is there.

@@ -6,6 +6,7 @@
 mod ending;
 mod hold;
 mod lock;
+mod protocol;
 mod reads;
 mod seats;
 mod sharded;

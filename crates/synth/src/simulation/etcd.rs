@@ -53,6 +53,7 @@ impl Default for Etcd {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) is_down: bool,
+    pub(crate) is_learner: bool,
     /// How often it was started.
     pub(crate) incarnation: u32,
     /// The watch of its collector.

@@ -75,6 +75,7 @@ impl Etcd {
             applied_index: self.position().applied_index,
             revision: self.revision(),
             database_bytes: 1 << 20,
+            is_learner: self.member(member).is_learner,
             ..MemberStatus::default()
         });
         self.record(|at| Event::Sample(MemberSample { member, at, status, took: 0 }));

@@ -183,7 +183,7 @@ impl Simulation {
         self.fault(fault, FaultStage::Healed { actions, recovered_after: 0 });
     }
 
-    fn fault(&mut self, fault: u32, stage: FaultStage) {
+    pub(crate) fn fault(&mut self, fault: u32, stage: FaultStage) {
         self.etcd.record(|at| Event::Fault(FaultEvent { fault, at, stage }));
     }
 

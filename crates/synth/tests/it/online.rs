@@ -58,6 +58,7 @@ fn an_alarm_is_a_violation_in_the_final_verdict() {
         "ledger",
         "locks",
         "oversell",
+        "raft",
         "reads",
         "real_time",
         "recovery",

@@ -40,7 +40,7 @@ const LAGGING_MAX: Duration = Duration::from_secs(10);
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Asks etcd to transfer leadership. If the new leader already leads, it first hands over to another member, so that a transfer is tested in
-/// every run. With `may_miss`, it just stays the leader.
+/// every run. With `may_miss`, it just stays the leader, and a transfer that fails does not make the run invalid.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MoveLeader {
@@ -76,8 +76,10 @@ impl Fault for MoveLeader {
             let member = target.members[0];
             let moved = transfer(&executor, member).await;
             let actions = vec![action(member, MembershipChange::Lead, &moved)];
-            let Ok(effects) = moved else { return Err(actions) };
-            Ok(Injection::over(target.members, actions, effects))
+            if moved.is_err() && !executor.may_miss {
+                return Err(actions);
+            }
+            Ok(Injection::over(target.members, actions, moved.unwrap_or_default()))
         })
     }
 

@@ -86,6 +86,11 @@ impl Plan {
         in_sequence(timetable).iter().map(|fault| fault.due).collect()
     }
 
+    /// The times by which the faults of a timetable are numbered.
+    pub fn expected_times(timetable: &[ScheduledFault]) -> Vec<Duration> {
+        expected_times(&in_sequence(timetable))
+    }
+
     /// Whether every fault can be injected on a testbed.
     ///
     /// # Errors
@@ -168,10 +173,27 @@ pub(super) fn in_sequence(timetable: &[ScheduledFault]) -> Vec<PlannedFault> {
     faults
 }
 
-/// The same in the order in which they are due. What a fault follows is due no later, and stays before it.
+/// When each fault is due, or later if it has to wait for the sale behind others.
+fn expected_times(faults: &[PlannedFault]) -> Vec<Duration> {
+    let share = |fault: &PlannedFault| fault.when.as_ref()?.sold();
+    let mut expected: Vec<Duration> = Vec::with_capacity(faults.len());
+    for fault in faults {
+        let not_before = match (fault.follows, share(fault)) {
+            (Some(follows), _) => expected.get(follows.fault).copied(),
+            // It waits for the sale, which first passes the faults at lower shares.
+            (None, Some(own)) => faults.iter().filter(|other| share(other).is_some_and(|other| other <= own)).map(|other| other.due).max(),
+            (None, None) => None,
+        };
+        expected.push(fault.due.max(not_before.unwrap_or_default()));
+    }
+    expected
+}
+
+/// The same faults in the order in which they are expected. What a fault follows is expected no later, and stays before it.
 fn sorted(faults: &[PlannedFault]) -> Vec<PlannedFault> {
+    let expected = expected_times(faults);
     let mut order: Vec<usize> = (0..faults.len()).collect();
-    order.sort_by_key(|position| faults[*position].due);
+    order.sort_by_key(|position| expected[*position]);
     let moved_to = |listed: usize| order.iter().position(|position| *position == listed).unwrap_or(listed);
     let moved = |fault: &PlannedFault| {
         let follows = fault.follows.map(|follows| Follows { fault: moved_to(follows.fault), ..follows });

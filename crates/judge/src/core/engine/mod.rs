@@ -6,6 +6,7 @@ mod check_group;
 mod consequences;
 mod follow_on;
 mod groups;
+mod lead_up;
 mod log_reader;
 mod pool;
 mod replay;
@@ -17,12 +18,13 @@ use self::batch::{Events, Implied};
 use self::check_group::CheckGroup;
 use self::consequences::Consequences;
 use self::groups::Groups;
+use self::lead_up::LeadUps;
 pub(crate) use self::log_reader::{LogReader, ViewedRevision};
 use self::replay::ReplayState;
-use crate::core::check::{Check, CheckInfo, End, FaultWindow};
+use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow};
 use crate::core::key_space::Versions;
 use crate::core::recorded_restore::RecordedRestore;
-use crate::core::verdict::{Finding, TicketSales, Verdict};
+use crate::core::verdict::{AnomalyGroup, Finding, TicketSales, Verdict};
 use ticketcd_history::Revision;
 use ticketcd_history::event::Event;
 use ticketcd_history::integrity::RecordFlaw;
@@ -180,6 +182,14 @@ impl Judge {
             consequences.allow_for_unrecorded_requests(&mut findings);
         }
         consequences.assign_causes(&mut findings, &triggers);
+        // The times in a log of another machine are not comparable with ours.
+        if self.info.testbed.members_on_this_host {
+            let mut lead_ups = LeadUps::new(&end);
+            // An audit finds a difference long after its cause.
+            let is_of_audit = |name: &str| self.checks.iter().any(|info| info.name == name && info.basis == Basis::Audits);
+            let groups = findings.iter_mut().filter(|finding| !is_of_audit(&finding.name)).flat_map(|finding| &mut finding.anomalies);
+            groups.flat_map(AnomalyGroup::shown_mut).for_each(|anomaly| lead_ups.add_to(anomaly));
+        }
         let verdict = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown);
         Judgement {
             verdict: if flaws.is_empty() { verdict } else { verdict.max(Verdict::Unknown) },

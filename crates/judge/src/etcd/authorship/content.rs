@@ -7,8 +7,10 @@ use rustc_hash::FxBuildHasher;
 
 use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::key_space::{KeyRange, Versions};
+use crate::core::wrong_field::wrong_field;
+use crate::etcd::calls::puts;
 use ticketcd_history::election::ElectionRequest;
-use ticketcd_history::request::{Delete, Put, Request, Response, ResponseBody, TxnOp, executed, lock_key};
+use ticketcd_history::request::{Delete, KeyValue, Put, Request, Response, ResponseBody, TxnOp, executed, lock_key};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
 
@@ -160,6 +162,27 @@ fn put_difference(put: &Put, event: &WatchEvent, applied: &[WatchEvent], before:
     let found = (event.kv.version, event.kv.create_revision);
     (found != (version, created)).then(|| {
         format!("{} must be version {version}, created at revision {created}; it is version {}, created at {}", name(), found.0, found.1)
+    })
+}
+
+/// The first field that a request's put was stored with wrongly, in a sentence. It considers only keys that the request can change in one way.
+pub(super) fn wrongly_stored_field(
+    request: &Request,
+    events: &[WatchEvent],
+    (versions, revision): (&Versions, Revision),
+) -> Option<String> {
+    let is_only_change = |event: &&WatchEvent| !event.deleted && events.iter().filter(|other| other.kv.key == event.kv.key).count() == 1;
+    events.iter().filter(is_only_change).find_map(|WatchEvent { kv, .. }| {
+        let put = puts(request).filter(|put| put.key == kv.key).exactly_one().ok()?;
+        let previous = versions.get(kv.key.as_bytes(), revision);
+        let right = KeyValue {
+            value: if put.ignore_value { previous?.value.clone() } else { put.value.clone() },
+            lease: if put.ignore_lease { previous?.lease } else { put.lease },
+            version: if kv.version == 0 { 0 } else { previous.map_or(1, |previous| previous.version + 1) },
+            create_revision: previous.map_or(revision + 1, |previous| previous.create_revision),
+            ..kv.clone()
+        };
+        (*kv != right).then(|| format!("A put was stored with {}.", wrong_field(kv, &right)))
     })
 }
 

@@ -31,7 +31,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use attempts::{AttemptLog, Contradiction, Delivered, Unclaimed};
-use content::{content_hash, difference_to_response, missing_version};
+use content::{content_hash, difference_to_response, missing_version, wrongly_stored_field};
 
 use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
@@ -280,7 +280,9 @@ impl Authorship {
             let (at, who) = (seconds(returned.done), author.describe(&self.run_tag));
             let explanation = format!("At {at:.3} s call {who} was acknowledged with this revision, but {difference}.");
             // It takes both to see it. A member that went back acknowledges a revision long after its delivery.
-            self.anomalies.add(&ALTERED, delivered.at.max(returned.done), self.anomaly(&delivered, Some(author), explanation));
+            let clue = before.and_then(|before| wrongly_stored_field(&invoke.request, &delivered.events, before));
+            let anomaly = Anomaly { clue, ..self.anomaly(&delivered, Some(author), explanation) };
+            self.anomalies.add(&ALTERED, delivered.at.max(returned.done), anomaly);
         }
     }
 

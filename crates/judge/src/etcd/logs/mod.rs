@@ -2,7 +2,7 @@
 //!
 //! Source: etcd logs JSON lines (zap) with a level; it calls `panic` and `fatal` only where it cannot go on, and raises the
 //! CORRUPT alarm when members' hashes differ (etcd's documentation on data corruption). Since 3.6 it does not log that it raises an alarm,
-//! but its status shows those that are raised. A Go runtime that dies writes plain text. Lines are processed one at a time, so logs of any size, and bytes that are not text, are accepted.
+//! but its status shows those that are raised. A Go runtime that dies writes plain text.
 //!
 //! A failure of the machine (a full disk, no memory) is neither a violation of etcd nor a pass: what `MACHINE_TROUBLE` lists
 //! makes the verdict unknown, unless a fault of the run had filled or broken that member's disk. So does a member that exited before
@@ -17,7 +17,7 @@ mod precursors;
 mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io::{self, BufRead, BufReader, Read as _};
+use std::io::{self, BufRead};
 use std::iter::from_fn;
 
 use chrono::{DateTime, Utc};
@@ -28,6 +28,7 @@ use self::precursors::Precursors;
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
+use crate::core::member_log::{moment, open, read_lines};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding, LogLine};
 use ticketcd_history::call::{CallOutcome, Return};
@@ -36,8 +37,6 @@ use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::LOG_CUT;
 use ticketcd_history::member_log::{CORRUPTION_WORDS, SNAPSHOT_APPLIED, STARTING, is_routine};
 use ticketcd_history::names::CheckName;
-use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
-use ticketcd_history::run_info::MemberInfo;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -112,9 +111,6 @@ static RECREATED_KEY_COMPACTED: AnomalyKind = AnomalyKind::new(
 pub static CORRUPTION: AnomalyKind = AnomalyKind::new("corruption", "A member reported corrupt data in its log or through an alarm.")
     .undetectable_if_shared(NO_LOGS)
     .showing(Symptom::CorruptionReported);
-
-/// Lines are read up to this many bytes; the rest of a longer one is skipped.
-const LINE_BYTES_MAX: usize = 64 * 1024;
 
 /// How many lines after a panic are searched for its stack trace. Go prints two for each frame.
 const STACK_LINES_MAX: usize = 80;
@@ -283,19 +279,6 @@ pub(super) fn installed_snapshots(end: &End<'_>, member: MemberIndex) -> Vec<Ins
     snapshots
 }
 
-fn open(end: &End<'_>, member: &MemberInfo) -> io::Result<impl BufRead + use<>> {
-    let missing = || io::Error::new(io::ErrorKind::NotFound, "the file does not exist");
-    let (directory, log) = end.directory.zip(member.log.as_deref()).ok_or_else(missing)?;
-    let (file, _) = run_file::open(directory, log, MEMBER_LOG_BYTES_MAX)?;
-    Ok(BufReader::new(file.take(MEMBER_LOG_BYTES_MAX)))
-}
-
-/// The wall clock of a line, on the clock of a run that `began` then.
-fn moment(began: Option<DateTime<Utc>>, ts: &str) -> Option<Nanos> {
-    let since = ts.parse::<DateTime<Utc>>().ok()? - began?;
-    Some(since.num_nanoseconds().and_then(|nanos| Nanos::try_from(nanos).ok()).unwrap_or(0))
-}
-
 #[derive(Default)]
 struct Scan<'run> {
     faults: &'run [FaultWindow],
@@ -442,20 +425,6 @@ fn classify_line(line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
         "fatal" => corruption().or(Some(&FATAL)),
         _ => corruption(),
     }
-}
-
-/// Each line without its end and cut to [`LINE_BYTES_MAX`], with the number of bytes that it takes in the log.
-fn read_lines(mut log: impl BufRead) -> impl Iterator<Item = io::Result<(String, u64)>> {
-    let mut line = Vec::new();
-    let mut read_line = move || {
-        line.clear();
-        let read = log.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut line)?;
-        let is_whole = read < LINE_BYTES_MAX || line.ends_with(b"\n");
-        let skipped = if is_whole { 0 } else { log.skip_until(b'\n')? };
-        line.pop_if(|last| *last == b'\n');
-        Ok((read > 0).then(|| (String::from_utf8_lossy(&line).into_owned(), (read + skipped) as u64)))
-    };
-    from_fn(move || read_line().transpose())
 }
 
 /// The frames of the goroutine that has just panicked. Other goroutines may still log between them.

@@ -247,7 +247,7 @@ fn an_alarm_of_corrupt_data_is_reported_once() {
         let mut judge = Judge::new(&info, vec![Box::new(Logs::default())]);
         faults.iter().cloned().for_each(|(at, stage)| judge.observe(&Event::Fault(FaultEvent { fault: 0, at, stage })));
         for (member, at) in [(0, 7_000_000_000), (1, 7_200_000_000), (1, 7_400_000_000)] {
-            let errors = vec![alarm.to_owned()];
+            let errors = [alarm.to_owned()].into();
             let status = MemberStatus {
                 member_id: 1,
                 leader_id: 1,
@@ -291,7 +291,7 @@ fn an_alarm_of_corrupt_data_is_reported_once() {
 
 #[test]
 fn bytes_that_are_no_text_and_endless_lines_are_scanned() {
-    let mut log = vec![0xff; 3 * super::LINE_BYTES_MAX];
+    let mut log = vec![0xff; 3 * crate::core::member_log::LINE_BYTES_MAX];
     log.extend_from_slice(b"\n\xfe\xff{\n");
     log.extend_from_slice(PANIC.as_bytes());
     let finding = judge(&[&log]);

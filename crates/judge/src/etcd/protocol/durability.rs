@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::driver_responses::DriverResponses;
 use super::quorum::Quorum;
+use super::restarts::{Restarts, WRONG_LOG_AFTER_RESTART};
 use super::snapshots::{SNAPSHOT_BEFORE_COMMIT, Snapshots, WAL_RELEASED_EARLY};
 use super::synced_writes::SyncedWrites;
 use super::trace::{Trace, has_entry, is_vote};
@@ -18,7 +19,7 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::etcd::calls::Call;
 use crate::known_bugs::KnownBug;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, MemberChange, MemberEvent};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::protocol::{Command, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
 use ticketcd_history::run_info::RunInfo;
@@ -26,9 +27,16 @@ use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Durability.as_str(),
-    promise: "Votes, acknowledged entries and successful writes are synced to the WAL first, and stay in the WAL until the backend has stored them.",
+    promise: "Votes, acknowledged entries and successful writes are synced to the WAL first, stay in the WAL until the backend has stored them, and are read back after a restart.",
     source: "Ongaro, “Consensus: Bridging Theory and Practice” (2014), sections 3.8 and 10.2.1",
-    kinds: &[&VOTE_BEFORE_SYNC, &ACK_BEFORE_SYNC, &RESPONSE_BEFORE_SYNC, &SNAPSHOT_BEFORE_COMMIT, &WAL_RELEASED_EARLY],
+    kinds: &[
+        &VOTE_BEFORE_SYNC,
+        &ACK_BEFORE_SYNC,
+        &RESPONSE_BEFORE_SYNC,
+        &SNAPSHOT_BEFORE_COMMIT,
+        &WAL_RELEASED_EARLY,
+        &WRONG_LOG_AFTER_RESTART,
+    ],
     basis: Basis::Protocol,
     view: None,
     online: false,
@@ -81,6 +89,7 @@ struct Wal {
     uncommitted_snapshot: Option<u64>,
     writes: SyncedWrites,
     snapshots: Snapshots,
+    restarts: Restarts,
 }
 
 impl Wal {
@@ -146,7 +155,10 @@ impl Check for Durability {
         self.trace.anomalies.alarm()
     }
 
-    fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
+    fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
+        // After a hole, the later syncs are missing.
+        let whole = self.wals.iter().filter(|_| self.hole.is_none());
+        let restarts: Vec<_> = whole.map(|(member, wal)| wal.restarts.check(*member, end, &mut self.trace.anomalies)).collect();
         let snapshots = self.wals.values().map(|wal| wal.snapshots.checked).sum();
         let counts = evidence([
             ("syncs", self.syncs),
@@ -154,6 +166,7 @@ impl Check for Durability {
             ("acknowledgements", self.acknowledgements),
             ("writes", self.writes),
             ("snapshots", snapshots),
+            ("restarts", restarts.iter().flatten().sum()),
         ]);
         let is_idle = self.acknowledgements + self.writes == 0;
         let lacking = self.hole.or_else(|| is_idle.then(|| "No entry was acknowledged and no write succeeded.".to_owned()));
@@ -166,7 +179,9 @@ impl Check for Durability {
         }
         let has_unchecked = self.wals.values().any(|wal| wal.snapshots.has_unchecked);
         let unchecked = has_unchecked.then(|| "A backend could not be decoded, so its snapshots were not checked.".to_owned());
-        finding.or_remark(self.quorum.remark().or(unchecked))
+        let unlogged =
+            restarts.contains(&None).then(|| "Restarts were not checked, because that needs the members' logs at level info.".to_owned());
+        finding.or_remark(self.quorum.remark().or(unchecked).or(unlogged))
     }
 }
 
@@ -195,6 +210,11 @@ impl Durability {
             self.responded(&invoke, done);
         }
         self.quorum.observe(event);
+        if let Event::Member(MemberEvent { member, at, change: MemberChange::Exited { .. } }) = event
+            && let Some(wal) = self.wals.get_mut(member)
+        {
+            wal.restarts.exited(*at);
+        }
         let Event::Protocol(event) = event else { return };
         self.trace.remember(event);
         if let Some(wal) = self.wals.get_mut(&event.member) {
@@ -204,9 +224,16 @@ impl Durability {
             Step::WalObserved => {
                 self.wals.entry(event.member).or_default();
             }
-            Step::Synced(records) | Step::Recovered(records) => {
-                self.syncs += u64::from(matches!(event.step, Step::Synced(_)));
-                self.wals.entry(event.member).or_default().extend(records, event.at);
+            Step::Synced(records) => {
+                self.syncs += 1;
+                let wal = self.wals.entry(event.member).or_default();
+                wal.extend(records, event.at);
+                wal.restarts.synced(records);
+            }
+            Step::Recovered(records) => {
+                let wal = self.wals.entry(event.member).or_default();
+                wal.extend(records, event.at);
+                wal.restarts.recovered(records);
             }
             Step::Sent(message) => self.sent(event, message),
             Step::UndecodedWal => {

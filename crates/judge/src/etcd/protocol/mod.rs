@@ -10,6 +10,7 @@ mod quorum;
 pub mod raft;
 mod read_index;
 mod replication;
+mod restarts;
 mod sequence;
 mod snapshots;
 mod synced_writes;

@@ -9,7 +9,8 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, Invoke, Return};
 use ticketcd_history::driver::DriverIndex;
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, MemberChange, MemberEvent};
+use ticketcd_history::member::ProcessExit;
 use ticketcd_history::protocol::{Command, Entry, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
 use ticketcd_history::request::{Put, Range, Request};
 
@@ -170,12 +171,34 @@ impl Script {
         self
     }
 
+    fn exit(&mut self, member: MemberIndex) -> &mut Self {
+        let change = MemberChange::Exited { exit: ProcessExit::Signal(9), expected: true };
+        self.record.events.push(Event::Member(MemberEvent { member, at: self.now(), change }));
+        self
+    }
+
+    /// The finding of `durability` if m3 then logs that it starts in this term with a log that ends at `last`.
+    fn after_start_of_m3(&mut self, term: u64, last: LogPosition) -> Finding {
+        let directory = tempfile::tempdir().unwrap();
+        let LogPosition { term: last_term, index } = last;
+        let message = format!("newRaft 3 [peers: [1,2,3], term: {term}, commit: 2, applied: 0, lastindex: {index}, lastterm: {last_term}]");
+        let line = format!(r#"{{"level":"info","ts":"2026-05-01T20:00:30Z","logger":"raft","msg":"{message}"}}"#);
+        let start = r#"{"level":"info","ts":"2026-05-01T20:00:00Z","msg":"starting an etcd server"}"#;
+        std::fs::write(directory.path().join("m3.log"), [start, start, &line].join("\n")).unwrap();
+        self.record.info.members[M3.index()].log = Some("m3.log".to_owned());
+        self.findings_with(Some(directory.path())).remove(1)
+    }
+
     fn findings(&self) -> Vec<Finding> {
+        self.findings_with(None)
+    }
+
+    fn findings_with(&self, directory: Option<&std::path::Path>) -> Vec<Finding> {
         let info = &self.record.info;
         let checks: Vec<Box<dyn Check>> = vec![Box::new(Raft::new(info)), Box::new(Durability::new(info))];
         let mut judge = Judge::new(info, checks);
         self.record.events.iter().for_each(|event| judge.observe(event));
-        judge.finish(None).findings
+        judge.finish(directory).findings
     }
 
     fn kinds(&self) -> Vec<String> {
@@ -489,4 +512,48 @@ fn a_recorded_protocol_without_messages_is_unknown() {
     script.call(put(), |script| script.replicate(M1, M2, at(2, 2), entry(2, 3)));
     script.record.events.retain(|event| !matches!(event, Event::Protocol(ProtocolEvent { step: Step::Sent(_), .. })));
     assert_eq!(script.verdicts(), [Verdict::Unknown; 2]);
+}
+
+/// m3 has synced entries 2 to 5 of term 2, and then entries 3 and 4 of term 3 in their place.
+fn with_overwritten_tail() -> Script {
+    let mut script = Script::new();
+    let entries = [(2, 2), (2, 3), (2, 4), (2, 5), (3, 3), (3, 4)].map(|(term, index)| WalRecord::Entry(entry(term, index)));
+    script.step(M3, Step::Synced(entries.to_vec())).sync(M3, vote(3));
+    script
+}
+
+#[test]
+fn a_member_restarts_with_the_log_that_it_synced() {
+    let after_start = |last| with_overwritten_tail().exit(M3).after_start_of_m3(3, last);
+    let right = after_start(at(3, 4));
+    assert_eq!((right.verdict, right.evidence["restarts"]), (Verdict::Pass, 1));
+    for (last, harm) in [(at(2, 5), "overwritten"), (at(3, 3), "has lost entries")] {
+        let group = after_start(last).anomalies.remove(0);
+        assert_eq!(group.kind, "wrong_log_after_restart");
+        assert!(group.first.explanation[0].contains("entry 4 of term 3") && group.first.explanation[2].contains(harm), "{group:?}");
+    }
+}
+
+#[test]
+fn a_member_may_restart_with_any_part_of_what_it_wrote_and_never_synced() {
+    let unsynced = || Step::Recovered([5, 6].map(|index| WalRecord::Entry(entry(3, index))).to_vec());
+    let verdict = |index| with_overwritten_tail().exit(M3).step(M3, unsynced()).after_start_of_m3(3, at(3, index)).verdict;
+    assert_eq!([4, 5, 6, 7].map(verdict), [Verdict::Pass, Verdict::Pass, Verdict::Pass, Verdict::Violation]);
+}
+
+#[test]
+fn a_start_on_a_new_disk_or_at_a_snapshot_is_not_compared() {
+    let on_new_disk = with_overwritten_tail().exit(M3).after_start_of_m3(0, at(0, 0));
+    let committed = Step::BackendCommitted { index: Some(4) };
+    let at_snapshot =
+        with_overwritten_tail().step(M3, committed).sync(M3, WalRecord::Snapshot(at(3, 4))).exit(M3).after_start_of_m3(3, at(2, 5));
+    for finding in [on_new_disk, at_snapshot] {
+        assert_eq!((finding.verdict, finding.evidence["restarts"]), (Verdict::Pass, 0));
+    }
+}
+
+#[test]
+fn a_start_is_not_compared_after_a_hole_in_the_wal_or_if_its_exit_is_uncertain() {
+    assert_eq!(with_overwritten_tail().exit(M3).step(M1, Step::UndecodedWal).after_start_of_m3(3, at(3, 9)).verdict, Verdict::Unknown);
+    assert_eq!(with_overwritten_tail().exit(M3).exit(M3).after_start_of_m3(3, at(3, 9)).evidence["restarts"], 0);
 }

@@ -32,7 +32,7 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::{call_name, order_names};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{
-    Delete, KeyValue, Put, Range, RangeResponse, Request, ResponseBody, ResponseOp, SortTarget, TxnOp, TxnResponse, executed,
+    Delete, KeyValue, Put, Range, RangeResponse, Request, ResponseBody, ResponseOp, Sort, SortTarget, TxnOp, TxnResponse, executed,
 };
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::store::Feature;
@@ -270,15 +270,44 @@ impl Reads {
     }
 }
 
+/// The kind of a request, with the options that select another path through etcd's code.
+fn request_in_words(request: &Request) -> String {
+    let range = match request {
+        Request::Range(range) => range,
+        Request::Put(_) => return "a put".to_owned(),
+        Request::Delete(_) => return "a deletion".to_owned(),
+        _ if request.may_write() => return "a transaction".to_owned(),
+        _ => return "a read-only transaction".to_owned(),
+    };
+    let options = [
+        (range.serializable, "serializable"),
+        (range.revision > 0, "at a given revision"),
+        (range.limit > 0, "with a limit"),
+        (range.sort != Sort::default(), "sorted"),
+        (range.filter.is_some(), "filtered by revision"),
+        (range.keys_only, "keys only"),
+        (range.count_only, "count only"),
+    ];
+    let chosen: Vec<&str> = options.into_iter().filter(|(is_set, _)| *is_set).map(|(_, option)| option).collect();
+    let kind = if range.stream { "a RangeStream" } else { "a read" };
+    if chosen.is_empty() { kind.to_owned() } else { format!("{kind} ({})", chosen.join(", ")) }
+}
+
 fn anomaly(call: &ReplayedCall<'_>, at: Revision, mismatch: &Mismatch, run_tag: &str) -> Anomaly {
     let (invoke, done) = (call.invoke, call.returned.done);
     let call_name = call_name(invoke.id, run_tag, invoke.orders.first().copied());
-    let how = if invoke.request.is_linearizable() { "call" } else { "the serializable or historical call" };
+    let request = request_in_words(&invoke.request);
     let explanation = vec![
-        format!("At {:.3} s {how} {call_name} received from {} a response for revision {at}.", seconds(done), invoke.member.name()),
+        format!(
+            "At {:.3} s call {call_name}, {request}, received from {} a response for revision {at}.",
+            seconds(done),
+            invoke.member.name()
+        ),
         format!("However, {}.", mismatch.what),
     ];
     let keys = mismatch.key.iter().map(Blob::to_text).collect();
     let orders = order_names(run_tag, &invoke.orders);
-    Anomaly { revision: Some(at), keys, orders, ..Anomaly::of_member(invoke.member, explanation) }
+    let field = mismatch.field.as_ref().map(|field| format!(", and it got a key with {field}")).unwrap_or_default();
+    let clue = Some(format!("The request was {request}{field}."));
+    Anomaly { revision: Some(at), keys, orders, clue, ..Anomaly::of_member(invoke.member, explanation) }
 }

@@ -8,8 +8,10 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{MISSING_KEY, PHANTOM_KEY, TORN_READ, WRONG_COUNT, WRONG_ORDER, WRONG_PREV_KV, WRONG_VALUE};
 use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::galloping::partition_point_from_end;
 use crate::core::key_space::{KeyRange, Versions, version_at};
+use crate::core::wrong_field::wrong_field;
 use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::{KeyValue, Range, RangeResponse, RevisionFilter, Sort, SortOrder, SortTarget, TxnOp, TxnResponse};
 use ticketcd_history::secrets::is_masked;
@@ -84,6 +86,8 @@ pub(super) struct Mismatch {
     pub(super) what: String,
     /// Whether the returned content existed at some other revision.
     pub(super) is_real: bool,
+    /// If a key was returned with wrong content, its first field that is wrong.
+    pub(super) field: Option<String>,
 }
 
 impl Mismatch {
@@ -166,7 +170,7 @@ pub(super) fn previous_mismatch<'key>(
     if !is_requested {
         let key = returned.first()?.key.clone();
         let what = format!("the response has the previous value of {}, which was not requested", key.to_text());
-        return Some(Mismatch { kind: &WRONG_PREV_KV, key: Some(key), what, is_real: false });
+        return Some(Mismatch { kind: &WRONG_PREV_KV, key: Some(key), what, is_real: false, field: None });
     }
     let mismatch = returned.iter().zip_longest(replaced).find_map(|pair| match pair {
         EitherOrBoth::Both(kv, right) if kv == right => None,
@@ -183,7 +187,7 @@ pub(super) fn previous_mismatch<'key>(
 fn missing(right: &KeyValue) -> Mismatch {
     let what =
         format!("the response lacks {}, which had version {} since revision {}", right.key.to_text(), right.version, right.mod_revision);
-    Mismatch { kind: &MISSING_KEY, key: Some(right.key.clone()), what, is_real: false }
+    Mismatch { kind: &MISSING_KEY, key: Some(right.key.clone()), what, is_real: false, field: None }
 }
 
 /// A difference in the counts of a response whose keys are right.
@@ -200,14 +204,14 @@ fn wrong_count(range: &Range, found: &RangeResponse, count: usize, more: bool) -
 /// A wrong count of one key, or of the range from `key` to `range_end`.
 pub(super) fn miscounted(key: &Blob, range_end: &Blob, what: String) -> Mismatch {
     if range_end.is_empty() {
-        return Mismatch { kind: &WRONG_COUNT, key: Some(key.clone()), what, is_real: false };
+        return Mismatch { kind: &WRONG_COUNT, key: Some(key.clone()), what, is_real: false, field: None };
     }
     let what = match (key.as_bytes(), range_end.as_bytes()) {
         ([0], [0]) => format!("for the whole key space {what}"),
         (_, [0]) => format!("for the range from {} on {what}", key.to_text()),
         _ => format!("for the range from {} to {} {what}", key.to_text(), range_end.to_text()),
     };
-    Mismatch { kind: &WRONG_COUNT, key: None, what, is_real: false }
+    Mismatch { kind: &WRONG_COUNT, key: None, what, is_real: false, field: None }
 }
 
 /// A key that was returned with wrong content; `right` is `None` if it did not exist.
@@ -220,13 +224,25 @@ fn differing(kv: &KeyValue, right: Option<&KeyValue>, versions: &Versions) -> Mi
         Some(right) if is_same_write(right) && kv.lease != right.lease => {
             format!("it had lease {:x}, not {:x}", right.lease, kv.lease)
         }
+        Some(right) if is_same_write(right) && kv.value != right.value => {
+            let returned = kv.value.read();
+            let stored = right.value.read();
+            let around = first_difference(&returned, &stored);
+            format!("only the value is wrong: it was `{}`, not `{}`", excerpt(&stored, around), excerpt(&returned, around))
+        }
         Some(right) => format!("it had version {} of revision {}, `{}`", right.version, right.mod_revision, shown(&right.value)),
         None => "it did not exist or is out of order".to_owned(),
     };
     let name = kv.key.to_text();
     let kind = if right.is_some() { &WRONG_VALUE } else { &PHANTOM_KEY };
     let what = format!("{name} is returned as version {} of revision {}, `{}`; {was}", kv.version, kv.mod_revision, shown(&kv.value));
-    Mismatch { kind, key: Some(kv.key.clone()), what, is_real: versions.knows(kv) }
+    Mismatch {
+        kind,
+        key: Some(kv.key.clone()),
+        what,
+        is_real: versions.knows(kv),
+        field: right.filter(|right| kv != *right).map(|right| wrong_field(kv, right)),
+    }
 }
 
 /// Whether a key was returned correctly. The keys are already known to be equal.
@@ -278,12 +294,12 @@ fn sorted_mismatch(range: &Range, found: &RangeResponse, all: Vec<&KeyValue>, li
     let mut places = found.kvs.iter().filter_map(right).zip(&expected);
     if let Some((kv, place)) = places.find(|(kv, place)| !is_unordered && compare(range, kv, place) != Ordering::Equal) {
         let what = format!("the response has {} where {} belongs", kv.key.to_text(), place.key.to_text());
-        return Some(Mismatch { kind: &WRONG_ORDER, key: Some(kv.key.clone()), what, is_real: false });
+        return Some(Mismatch { kind: &WRONG_ORDER, key: Some(kv.key.clone()), what, is_real: false, field: None });
     }
     let mut seen = FxHashSet::default();
     if let Some(twice) = found.kvs.iter().find(|kv| !seen.insert(kv.key.as_bytes())) {
         let what = format!("the response has {} twice", twice.key.to_text());
-        return Some(Mismatch { kind: &WRONG_ORDER, key: Some(twice.key.clone()), what, is_real: false });
+        return Some(Mismatch { kind: &WRONG_ORDER, key: Some(twice.key.clone()), what, is_real: false, field: None });
     }
     if let Some(beyond) = found.kvs.get(shown) {
         return Some(differing(beyond, None, versions));

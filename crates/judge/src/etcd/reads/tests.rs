@@ -249,7 +249,8 @@ fn whatever_is_wrong_with_a_response_is_found() {
     let serializable = || Request::Range(Range { serializable: true, ..range("a", "z") });
     let (kind, explanation) = rejected(serializable(), |found| found.kvs[0].value = "7".into());
     assert_eq!(kind, "wrong_value");
-    assert!(explanation.contains("a is returned as version 2 of revision 3, `7`; it had version 2 of revision 3, `2`"), "{explanation}");
+    assert!(explanation.contains("a is returned as version 2 of revision 3, `7`; only the value is wrong: it was `2`"), "{explanation}");
+    assert!(explanation.contains("a read (serializable)"), "{explanation}");
     assert_eq!(rejected(all(), |found| found.kvs[1].lease = 7).0, "wrong_value");
     assert_eq!(rejected(all(), |found| found.kvs[1].version = 7).0, "wrong_value");
     assert_eq!(rejected(all(), |found| found.kvs[1].create_revision = 7).0, "wrong_value");

@@ -289,7 +289,9 @@ impl RealTime {
         let members = calls.iter().map(|call| call.member.name()).dedup().collect();
         let (severity, revision) = (bound.abs_diff(revision), Some(revision));
         let table = Some(steps(known, judged));
-        self.anomalies.add(kind, judged.at, Anomaly { explanation, table, severity, revision, orders, members, ..Anomaly::default() });
+        let suspect = Some(judged.call().member.name());
+        let anomaly = Anomaly { explanation, table, severity, revision, orders, members, suspect, ..Anomaly::default() };
+        self.anomalies.add(kind, judged.at, anomaly);
     }
 
     fn track_linearizable_call(&mut self, invoke: &Invoke, response: &Response) {

@@ -10,6 +10,7 @@
 
 mod idle_snapshot;
 mod loss_limit;
+mod membership;
 mod stuck;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use std::collections::BTreeMap;
 
 use self::idle_snapshot::IdleSnapshots;
 use self::loss_limit::{LossLimit, STALE_SNAPSHOT, SURVIVOR_LOST_WRITES};
+use self::membership::{LOST_MEMBERSHIP_CHANGE, Membership};
 use self::stuck::{How, Stuck, StuckMembers};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
@@ -36,7 +38,7 @@ use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Recovery.as_str(),
-    promise: "Members exit only when they are stopped, can always start again and do not hang, learners do not vote until they are promoted, a disaster recovery keeps what its source member had served, and the cluster makes progress after a fault is healed.",
+    promise: "Members exit only when they are stopped, can always start again and do not hang, learners do not vote until they are promoted, changes of membership last, a disaster recovery keeps what its source member had served, and the cluster makes progress after a fault is healed.",
     source: "etcd's promise to survive the loss of a minority",
     kinds: &[
         &CRASHED,
@@ -46,6 +48,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &VOTE_WITHOUT_PROMOTION,
         &PROMOTED_UNSTARTED,
         &ADDED_BEYOND_QUORUM,
+        &LOST_MEMBERSHIP_CHANGE,
         &STALE_SNAPSHOT,
         &SURVIVOR_LOST_WRITES,
         &NOT_RECOVERED,
@@ -101,6 +104,7 @@ pub struct Recovery {
     idle_snapshots: IdleSnapshots,
     /// New members that had a vote too early.
     voters: Vec<(&'static AnomalyKind, MemberIndex, Nanos)>,
+    membership: Membership,
     loss_limit: LossLimit,
     acknowledged_writes: u64,
     samples: u64,
@@ -139,6 +143,7 @@ impl Check for Recovery {
             Observation::Event(event) => {
                 self.loss_limit.event(event);
                 self.stuck.observe(event);
+                self.membership.observe(event);
                 self.idle_snapshots.observe(event);
             }
             Observation::Call(invoke, Some(returned)) => {
@@ -164,7 +169,10 @@ impl Check for Recovery {
                 self.now = self.now.max(returned.done);
                 let CallOutcome::Ok(response) = &returned.outcome else { return };
                 let wrote = response.wrote();
-                self.acknowledged_writes += u64::from(wrote);
+                if wrote {
+                    self.acknowledged_writes += 1;
+                    self.membership.written(invoke.sent, response.revision);
+                }
                 // A sold-out shop writes nothing any more; a linearizable read needs a leader and a majority, too.
                 if wrote || invoke.request.is_linearizable() {
                     self.progress(invoke.sent, returned.done);
@@ -175,8 +183,10 @@ impl Check for Recovery {
     }
 
     fn alarm(&self) -> Option<String> {
-        let (member, at, exit) = self.crashes.iter().find(|(.., exit)| !exit.is_from_outside())?;
-        Some(unexpected_exit(*member, *at, exit))
+        match self.crashes.iter().find(|(.., exit)| !exit.is_from_outside()) {
+            Some((member, at, exit)) => Some(unexpected_exit(*member, *at, exit)),
+            None => self.membership.lost.values().next().map(|(_, anomaly)| anomaly.explanation.join(" ")),
+        }
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
@@ -220,6 +230,9 @@ impl Check for Recovery {
                 format!("At {:.3} s the cluster listed {} as a voter, although it was still a learner.", seconds(at), member.name())
             };
             violations.add(kind, at, Anomaly::of_member(member, vec![what]));
+        }
+        for (at, anomaly) in self.membership.lost.values() {
+            violations.add(&LOST_MEMBERSHIP_CHANGE, *at, anomaly.clone());
         }
         self.loss_limit.report(end, &mut violations);
         for (fault, after_fault) in &self.faults {

@@ -30,10 +30,11 @@ use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::evidence::Evidence;
-use crate::core::excerpt::{excerpt, first_difference};
+use crate::core::excerpt::{excerpt, first_difference, first_few};
 use crate::core::key_space::superseded_events;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
+use crate::core::wrong_field::wrong_field;
 use ticketcd_history::audit::{AuditFacts, AuditStage, MemberList};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
@@ -223,10 +224,26 @@ impl Replicas {
                 // At different positions a key may have been written since; only what is older than both must be equal.
                 let settled = here.is_some_and(|kv| kv.mod_revision <= theirs.revision);
                 if here != there && (same_position || settled) {
-                    found.anomalies.add(&DIFFERENT_CONTENT, self.now, compare(key, (ours, here), (theirs, there)));
+                    found.anomalies.add(&DIFFERENT_CONTENT, self.now, self.describe_difference(key, replicas, ours, theirs));
                 }
             }
         }
+    }
+
+    /// The anomaly that a key differs between two members. It names the one that is alone with its version, if the rest agree.
+    fn describe_difference(&self, key: &[u8], versions: &[Replicated<'_>], ours: Reading<'_>, theirs: Reading<'_>) -> Anomaly {
+        let mut anomaly = compare(key, (ours, ours.version_of(versions)), (theirs, theirs.version_of(versions)));
+        let is_odd = |odd: &Reading<'_>| {
+            let rest = self.readings(odd.stage).filter(|other| other.member != odd.member).collect_vec();
+            rest.len() > 1 && rest.iter().map(|other| other.version_of(versions)).all_equal()
+        };
+        let Some((odd, other)) = [(ours, theirs), (theirs, ours)].into_iter().find(|(odd, _)| is_odd(odd)) else { return anomaly };
+        let name = odd.member.name();
+        let field = odd.version_of(versions).zip(other.version_of(versions)).map(|(found, right)| wrong_field(found, right));
+        let sentence =
+            format!("Only {name} differs from the other members{}.", field.map(|field| format!(", with {field}")).unwrap_or_default());
+        anomaly.explanation.push(sentence.clone());
+        Anomaly { clue: Some(sentence), suspect: Some(name), ..anomaly }
     }
 
     /// Compares two members' revisions, leases, member lists and hashes as of the end of their audits. If they were not read at the same
@@ -254,8 +271,8 @@ impl Replicas {
                 add(&DIFFERENT_REVISION, a.revision.abs_diff(b.revision), sentence);
             }
             if first.facts.leases != other.facts.leases {
-                let [ours, theirs] = [first, other].map(|reading| reading.facts.leases.iter().format(" "));
-                add(&DIFFERENT_LEASES, 1, format!("{one} has the leases [{ours:x}] and {two} has [{theirs:x}]"));
+                let own = [(first, other), (other, first)].into_iter().filter_map(|(owner, lacking)| own_leases(owner, lacking));
+                add(&DIFFERENT_LEASES, 1, own.collect_vec().join(". "));
             }
             if let (Some(ours), Some(theirs)) = (&first.facts.members, &other.facts.members)
                 && ours != theirs
@@ -359,6 +376,16 @@ fn compare(key: &[u8], (left, ours): (Reading<'_>, Option<&KeyValue>), (right, t
     let members = [left, right].iter().map(|side| side.member.name()).dedup().collect();
     let (severity, revision) = (here.abs_diff(there), Some(here.max(there)));
     Anomaly { explanation, severity, revision, keys: vec![name], members, ..Anomaly::default() }
+}
+
+/// The leases that only the first of two members has, in a clause.
+fn own_leases(owner: Reading<'_>, lacking: Reading<'_>) -> Option<String> {
+    const SHOWN_MAX: usize = 3;
+    let own = owner.facts.leases.iter().filter(|id| lacking.facts.leases.binary_search(id).is_err());
+    let ids = own.map(|id| format!("{id:x}")).collect_vec();
+    let noun = if ids.len() == 1 { "lease" } else { "leases" };
+    let listed = first_few(&ids, SHOWN_MAX);
+    (!ids.is_empty()).then(|| format!("{} lacks the {noun} {listed} that {} has", lacking.member.name(), owner.member.name()))
 }
 
 fn describe(MemberList { voters, learners }: &MemberList) -> String {

@@ -348,3 +348,15 @@ fn one_changed_byte_among_large_values_is_named_however_the_pages_are_cut() {
     assert_eq!((*count, first.keys.join(" "), first.members.join(" ")), (2, "k7".to_owned(), "m1 m2".to_owned()));
     assert!(first.explanation[1].contains("x-y") && first.explanation[1].contains("x!y"), "{first:?}");
 }
+
+#[test]
+fn the_member_that_differs_from_all_others_is_named_whichever_it_is() {
+    for member in 0..3 {
+        let mut record = record(3);
+        edit_key(&mut record, &[AuditStage::Healed, AuditStage::Restarted], member, "shop/event:e2", |kv| kv.version = 7);
+        let finding = judge(&record);
+        let anomaly = &group(&finding, "different_content").first;
+        let expected = format!("Only m{} differs from the other members, with version 7 instead of 1.", member + 1);
+        assert_eq!(anomaly.explanation.last(), Some(&expected));
+    }
+}

@@ -13,6 +13,8 @@ use super::{
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::excerpt::{excerpt, first_few};
 use crate::core::revision_log::event_hash;
+use crate::core::wrong_field::wrong_field;
+use ticketcd_history::request::KeyValue;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::watch::{WatchEvent, WatchOpened};
@@ -125,6 +127,8 @@ pub(super) struct Violation {
     pub(super) key: Option<Blob>,
     /// In words, as the rest of a sentence that begins with its time.
     pub(super) what: String,
+    /// For an altered event, the field that is wrong.
+    pub(super) field: Option<String>,
     /// Set for something that was not received in time: until when its stream was read.
     pub(super) read_until: Option<Nanos>,
 }
@@ -132,7 +136,7 @@ pub(super) struct Violation {
 impl Violation {
     /// A violation of a watch as a whole.
     pub(super) fn new(kind: &'static AnomalyKind, at: Nanos, revision: Revision, what: String) -> Self {
-        Self { kind, at, revision, key: None, what, read_until: None }
+        Self { kind, at, revision, key: None, what, field: None, read_until: None }
     }
 
     fn about(self, key: &Blob) -> Self {
@@ -323,7 +327,9 @@ impl ClientWatch {
         let revision = events[0].kv.mod_revision;
         let expected = range.between(revision, revision);
         for event in events {
-            let wrong = match (logged(event, expected, self.dialect), range.excludes(event)) {
+            let logged = logged(event, expected, self.dialect);
+            let field = if let Err(Alteration::OtherContent(field)) = &logged { Some(field.clone()) } else { None };
+            let wrong = match (logged, range.excludes(event)) {
                 (_, Some(reason)) => Some((&UNREQUESTED_EVENT, format!("it received the change of {}, although {reason}.", name(event)))),
                 (Err(alteration), _) => Some((&ALTERED_EVENT, format!("it received {}.", alteration.describe(event)))),
                 (Ok(change), _) if self.opened.options.previous || (self.dialect.volunteers_previous && event.previous.is_some()) => {
@@ -335,7 +341,9 @@ impl ClientWatch {
                 }
                 (Ok(_), _) => None,
             };
-            report.violations.extend(wrong.map(|(kind, what)| Violation::new(kind, at, revision, what).about(&event.kv.key)));
+            report
+                .violations
+                .extend(wrong.map(|(kind, what)| Violation { field, ..Violation::new(kind, at, revision, what).about(&event.kv.key) }));
         }
         if !is_same_sequence(expected, events) {
             let repeated = events.iter().map(|event| &event.kv.key).duplicates();
@@ -346,20 +354,25 @@ impl ClientWatch {
     /// What is wrong with the previous value of an event.
     fn wrong_previous(&self, at: Nanos, event: &WatchEvent, of: &Change, compacted: Revision) -> Option<(&'static AnomalyKind, String)> {
         match (&event.previous, of.previous) {
-            (Some(received), Previous::Some(before)) if event_hash(false, received) == before => None,
+            (Some(received), Previous::Some(before, _)) if event_hash(false, received) == before => None,
             (None, Previous::None) | (_, Previous::Forgotten) => None,
             // A previous value that was compacted cannot be sent.
-            (None, Previous::Some(_)) if of.revision <= compacted => None,
-            (None, Previous::Some(_)) => {
+            (None, Previous::Some(..)) if of.revision <= compacted => None,
+            (None, Previous::Some(..)) => {
                 // etcd holds such messages back until the watch is confirmed, and sends them directly afterwards.
                 let is_unprepared = !self.has_previous && self.created.is_some_and(|created| at < created + RIGHT_BEHIND);
                 let kind = if is_unprepared { &PREVIOUS_MISSING_AT_CREATION } else { &WRONG_PREVIOUS };
                 let although = "although there was one and no compaction had removed it";
                 Some((kind, format!("it requested previous values and received none for {}, {although}.", name(event))))
             }
-            (Some(received), _) => {
+            (Some(received), expected) => {
+                let but = match expected {
+                    Previous::Some(_, revision) if revision == received.mod_revision => "with other content than was written".to_owned(),
+                    Previous::Some(_, revision) => format!("the key was last written at revision {revision}"),
+                    _ => "the key did not exist before".to_owned(),
+                };
                 let received = format!("version {} of revision {}", received.version, received.mod_revision);
-                Some((&WRONG_PREVIOUS, format!("it received {received} as the previous value of {}, which is wrong.", name(event))))
+                Some((&WRONG_PREVIOUS, format!("it received {received} as the previous value of {}, but {but}.", name(event))))
             }
         }
     }
@@ -456,7 +469,10 @@ fn wrong_repetition(at: Nanos, key: &Blob, events: &[WatchEvent], changes: &[Cha
 enum Alteration {
     ImpossibleVersion,
     FilledDeletion,
-    OtherContent,
+    /// A deletion where the collectors got a put, or the other way round.
+    OtherType,
+    /// With the first field that differs from the collectors' event, in words.
+    OtherContent(String),
     NotInLog,
 }
 
@@ -465,7 +481,7 @@ impl Alteration {
     fn describe(&self, event: &WatchEvent) -> String {
         let WatchEvent { deleted, kv, .. } = event;
         let name = name(event);
-        let differs = "which differs from what the collectors delivered";
+        let kind = if *deleted { "deletion" } else { "put" };
         match self {
             Self::ImpossibleVersion => {
                 format!("version {} of {name}, created at revision {}: that is impossible", kv.version, kv.create_revision)
@@ -473,9 +489,12 @@ impl Alteration {
             Self::FilledDeletion => {
                 format!("a deletion of {name} with a value, a version, a create revision or a lease, which a deleted key cannot have")
             }
-            Self::OtherContent if *deleted => format!("a deletion of {name}, {differs}"),
-            Self::OtherContent => format!("version {} `{}` of {name}, {differs}", kv.version, excerpt(kv.value.as_bytes(), 0)),
-            Self::NotInLog => format!("a {} of {name}, which the log does not contain", if *deleted { "deletion" } else { "put" }),
+            Self::OtherType => format!("a {kind} of {name}, where the collectors got the opposite"),
+            Self::OtherContent(field) => format!(
+                "`{}` for {name}, which differs from what the collectors delivered: it has {field}",
+                excerpt(kv.value.as_bytes(), 0)
+            ),
+            Self::NotInLog => format!("a {kind} of {name}, which the log does not contain"),
         }
     }
 }
@@ -490,11 +509,13 @@ fn logged<'log>(event: &WatchEvent, changes: &'log [Change], dialect: Dialect) -
         return Err(Alteration::FilledDeletion);
     }
     let mut of_key = changes.iter().filter(|change| change.key == kv.key).peekable();
-    if of_key.peek().is_none() {
-        return Err(Alteration::NotInLog);
-    }
+    let first = *of_key.peek().ok_or(Alteration::NotInLog)?;
     let content = event_hash(*deleted, kv);
-    of_key.find(|change| change.content == content).ok_or(Alteration::OtherContent)
+    of_key.find(|change| change.content == content).ok_or_else(|| {
+        let Change { version, create_revision, lease, .. } = *first;
+        let right = KeyValue { version, create_revision, lease, ..kv.clone() };
+        if *deleted == first.deleted { Alteration::OtherContent(wrong_field(kv, &right)) } else { Alteration::OtherType }
+    })
 }
 
 fn name(event: &WatchEvent) -> String {

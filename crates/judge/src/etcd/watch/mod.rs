@@ -589,6 +589,10 @@ fn anomaly(watch: &WatchOpened, violation: &Violation) -> Anomaly {
     let opened = format!("watch {subscription} was opened at {} on {range}, from {start} on", member.name());
     Anomaly {
         explanation: vec![format!("At {:.3} s {opened}.", seconds(*at)), format!("At {:.3} s {}", seconds(violation.at), violation.what)],
+        clue: Some(match &violation.field {
+            Some(field) => format!("The watch was from {start} on, and got an event with {field}."),
+            None => format!("The watch was from {start} on, and went wrong at revision {}.", violation.revision),
+        }),
         severity: 1,
         revision: Some(violation.revision),
         keys: violation.key.iter().map(|key| key.to_text()).collect(),

@@ -26,13 +26,18 @@ pub(super) struct Change {
     pub(super) deleted: bool,
     /// A hash of the event.
     pub(super) content: u64,
+    /// These are in the hash too, and are kept to say which field of an altered event is wrong.
+    pub(super) version: i64,
+    pub(super) create_revision: Revision,
+    pub(super) lease: i64,
     /// The key as it was before.
     pub(super) previous: Previous,
 }
 
 impl Change {
     fn new(deleted: bool, kv: &KeyValue, previous: Previous) -> Self {
-        Self { revision: kv.mod_revision, key: kv.key.clone(), deleted, content: event_hash(deleted, kv), previous }
+        let KeyValue { version, create_revision, lease, mod_revision: revision, .. } = *kv;
+        Self { revision, key: kv.key.clone(), deleted, content: event_hash(deleted, kv), version, create_revision, lease, previous }
     }
 }
 
@@ -41,8 +46,8 @@ impl Change {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Previous {
     None,
-    /// The hash of the event that wrote it.
-    Some(u64),
+    /// The hash and the revision of the event that wrote it.
+    Some(u64, Revision),
     /// It is no longer known.
     Forgotten,
 }
@@ -57,7 +62,7 @@ impl Previous {
         match chain.first() {
             // The first version that is kept: the one before it is known only if there was none.
             Some(first) if first.mod_revision == kv.mod_revision && !is_creation(first) => Self::Forgotten,
-            _ => version_at(chain, kv.mod_revision - 1).map_or(Self::None, |kv| Self::Some(event_hash(false, kv))),
+            _ => version_at(chain, kv.mod_revision - 1).map_or(Self::None, |kv| Self::Some(event_hash(false, kv), kv.mod_revision)),
         }
     }
 }

@@ -27,6 +27,7 @@ use crate::checks::{check_infos, is_of_shop};
 use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
 use crate::core::phrase::{Mention, Phrase};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding};
+use crate::core::wrong_field::wrong_field;
 use crate::etcd::{divergence, replicas};
 
 /// The orders and keys that a brief lists. A batch or a range can have hundreds.
@@ -109,7 +110,10 @@ impl Retelling {
                 first.brief = match &first.table {
                     Some(table) => vec![table.caption.clone()],
                     None if is_of_shop => self.with_names(&first),
-                    None => self.circumstances(&first).map(|sentence| meaning.into_iter().chain([sentence]).collect()).unwrap_or_default(),
+                    None => match self.circumstances(&first) {
+                        Some(sentence) => meaning.into_iter().chain(first.clue.clone()).chain([sentence]).collect(),
+                        None => Vec::new(),
+                    },
                 };
                 // The worst case is shown only if it differs from the first.
                 for same in [&mut group.worst, &mut group.last].into_iter().filter(|other| **other == group.first) {
@@ -151,9 +155,13 @@ impl Retelling {
         let rows = contents.iter().map(row).collect_vec();
         let orders: Option<Vec<_>> = contents.iter().map(|content| self.words.purchases(&content.events).next()?.id).collect();
         let what = match orders {
-            Some(orders) if orders.len() == 2 && orders.iter().all_unique() => "was two different orders",
-            _ if rows.iter().map(|row| &row.action).all_equal() => "was stored with different details, which --verbose shows",
-            _ => "had different contents",
+            Some(orders) if orders.len() == 2 && orders.iter().all_unique() => "was two different orders".to_owned(),
+            _ if rows.iter().map(|row| &row.action).all_equal() => {
+                let (more, fewer) = if contents[0].members.len() < contents[1].members.len() { (1, 0) } else { (0, 1) };
+                let detail = first_detail_that_differs(&contents[more].events, &contents[fewer].events);
+                format!("was stored with different details: on {}, {detail}", rows[fewer].actor)
+            }
+            _ => "had different contents".to_owned(),
         };
         let caption = format!("Revision {} {what}.", count(revision.unsigned_abs()));
         Some(AnomalyTable { caption, actor_heading: ActorHeading::Members, rows, ..AnomalyTable::default() })
@@ -200,5 +208,13 @@ impl Retelling {
         let named = anomaly.phrases.iter().map(|phrase| phrase.with_names(|mention| self.words.name(mention)));
         let added_later = anomaly.explanation.iter().skip(anomaly.phrases.len()).cloned();
         named.chain(added_later).collect()
+    }
+}
+
+/// How the second content of a revision differs from the first, if they are the same to a buyer.
+fn first_detail_that_differs(first: &[WatchEvent], second: &[WatchEvent]) -> String {
+    match first.iter().zip(second).find(|(first, second)| first.kv != second.kv) {
+        Some((first, second)) if first.kv.key == second.kv.key => format!("a key has {}", wrong_field(&second.kv, &first.kv)),
+        _ => "it changes other keys".to_owned(),
     }
 }

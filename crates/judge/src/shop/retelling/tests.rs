@@ -102,6 +102,7 @@ fn another_anomaly_of_etcd_names_its_buyer_and_seats_and_keeps_its_keys_in_the_e
     let altered = first(&findings, "authorship");
     let brief = altered.brief.join(" ");
     assert!(brief.contains("an order of buyer 1") && brief.contains("seat 2") && !brief.contains("e1"), "{brief}");
+    assert!(brief.contains("version 2 instead of 1"), "{brief}");
     assert!(altered.explanation[0].contains("seat:e1:pink"), "{altered:?}");
 }
 

@@ -35,7 +35,12 @@ fn other(text: String) -> (About, String) {
 }
 
 fn worded(note: &Note<'_>) -> (About, String) {
-    (if matches!(note, Note::SoldOut) { About::SellOut } else { About::Other }, note.to_string())
+    let about = match note {
+        Note::SoldOut => About::SellOut,
+        Note::LeasesOmitted(_) => About::StockBehaviour,
+        _ => About::Other,
+    };
+    (about, note.to_string())
 }
 
 /// What could not be checked, and what was unusual about the load.
@@ -72,7 +77,7 @@ fn on_scenario(run: &Run<'_>, terms: &Terms, measurements: &Measurements, decisi
             notes.push(worded(&Note::TotalMissed { offered, total }));
         }
     }
-    notes.extend(WaiverResult::notes_on_unused(&decision.known).into_iter().map(other));
+    notes.extend(WaiverResult::notes_on_unused(&decision.known));
     if measurements.statistics.capacity.is_some() && run.info.tool_profile == Some(Profile::Dev) {
         notes.push(worded(&Note::DevelopmentBuild));
     }

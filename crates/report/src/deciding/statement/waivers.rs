@@ -5,18 +5,20 @@ use ticketcd_base::settings::types::Known;
 use ticketcd_history::names::CheckName;
 use ticketcd_judge::known_bugs::KnownBug;
 
+use crate::deciding::result::About;
 use crate::deciding::waivers::{BY_DESIGN, WaiverResult, WaiverState, cut_short_by};
 use crate::numbers::list;
 
 impl WaiverResult {
     /// The notes on waivers that matched nothing. `verify`, `hunt` and `--waive` generate many, so those share one sentence.
-    pub(crate) fn notes_on_unused(waivers: &[Self]) -> Vec<String> {
+    pub(crate) fn notes_on_unused(waivers: &[Self]) -> Vec<(About, String)> {
         let (unused, used): (Vec<_>, Vec<_>) = waivers.iter().partition(|waiver| waiver.state == WaiverState::Unused);
         let (generated, written): (Vec<_>, Vec<_>) = unused.into_iter().partition(|waiver| waiver.looks_generated());
         let bugs = generated.iter().map(|waiver| &waiver.issue).unique().filter(|bug| used.iter().all(|waiver| waiver.issue != **bug));
         let bugs = list(bugs, "and");
         let shared = (!bugs.is_empty()).then(|| format!("Known etcd bugs that were waived but matched no finding: {bugs}."));
-        written.into_iter().map(Self::sentence).chain(shared).collect()
+        let own = written.into_iter().map(|waiver| (About::Other, waiver.sentence()));
+        own.chain(shared.map(|sentence| (About::StockBehaviour, sentence))).collect()
     }
 
     fn looks_generated(&self) -> bool {
@@ -37,6 +39,7 @@ impl WaiverResult {
             };
         }
         match state {
+            WaiverState::Waived if self.looks_generated() => format!("The known bug {issue} occurred and is waived."),
             WaiverState::Waived => format!("The violation that {check} reports is known as {issue} and waived until {until}."),
             WaiverState::Expired => {
                 format!("The violation that {check} reports is known as {issue}, but its waiver expired after {until}.")
@@ -85,7 +88,7 @@ mod tests {
             "The waiver \"unsafe by design\" matched no finding of ledger.",
             "Known etcd bugs that were waived but matched no finding: etcd#20426 and etcd#22294.",
         ];
-        assert_eq!(WaiverResult::notes_on_unused(&waivers), expected);
+        assert_eq!(WaiverResult::notes_on_unused(&waivers).iter().map(|(_, note)| note).collect_vec(), expected);
         assert!(WaiverResult::notes_on_unused(&waivers[..2]).is_empty());
     }
 }

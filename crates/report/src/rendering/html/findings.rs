@@ -6,7 +6,7 @@ use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup};
 use ticketcd_judge::known_bugs::KnownBug;
 
 use super::evidence::{self, Requests};
-use crate::deciding::result::{groups, kind_of};
+use crate::deciding::result::groups;
 use crate::facts::Facts;
 use crate::facts::conclusion::Cause;
 use crate::rendering::findings::{group_title, sentences, short_sentences, worst_case};
@@ -89,7 +89,7 @@ pub(super) fn all<'run>(facts: Facts<'run>, surroundings: &'run [Surroundings]) 
         facts,
         source: &finding.name,
         class: if group.consequence_of.is_some() { "soft" } else { "violation" },
-        meaning: kind_of(finding, group).map(AnomalyKind::in_full).unwrap_or_default(),
+        meaning: facts.meaning_with_advice(finding, group),
         group,
         around: surroundings.iter().find(|around| around.check == finding.name && around.kind == group.kind),
     });
