@@ -14,8 +14,11 @@ use crate::measuring::windows::{FaultResult, Timeline};
 /// In a benchmark without trouble, a shorter gap between two writes is ordinary latency.
 const STALL_SECONDS: f64 = 0.5;
 
+/// Faults that begin within this time of each other were meant to come together.
+const TOGETHER_SECONDS: f64 = 1.0;
+
 pub(crate) struct Faults<'run> {
-    /// In the order of the plan.
+    /// In the order in which they began, or else in that of the plan.
     pub(crate) all: Vec<Fault<'run>>,
     /// How many later faults a long run does not list.
     pub(crate) omitted: u64,
@@ -167,6 +170,18 @@ impl<'run> Fault<'run> {
     }
 }
 
+/// A fault that is added during the run gets its number after all planned ones, even if it comes before them.
+fn in_time_order<'run>(faults: impl Iterator<Item = Fault<'run>>) -> Vec<Fault<'run>> {
+    let mut ordered: Vec<Fault<'run>> = Vec::new();
+    for fault in faults {
+        let is_later =
+            |other: &Fault<'_>| other.start_seconds.zip(fault.start_seconds).is_some_and(|(other, own)| other > own + TOGETHER_SECONDS);
+        let place = ordered.iter().position(is_later).unwrap_or(ordered.len());
+        ordered.insert(place, fault);
+    }
+    ordered
+}
+
 impl Faults<'_> {
     /// The concurrency that a fault met, in `in_flight_unit`.
     pub(crate) fn in_flight(&self, fault: &Fault<'_>) -> Option<u64> {
@@ -185,7 +200,7 @@ impl<'run> Facts<'run> {
         let mut begun = result.faults.iter().filter(|fault| fault.start_seconds.is_some()).peekable();
         let of_kind = |totals: &'run FaultKindResult| FaultsOfKind { totals, write_outage: totals.write_outage };
         Faults {
-            all: (1..).zip(&result.faults).map(|(number, fault)| self.fault(number, fault)).collect(),
+            all: in_time_order((1..).zip(&result.faults).map(|(number, fault)| self.fault(number, fault))),
             omitted: result.omitted.faults,
             by_kind: result.fault_kinds.iter().map(of_kind).collect(),
             is_timed_by_sales: begun.peek().is_some() && begun.all(|fault| fault.tickets_sold.is_some()),
@@ -257,6 +272,14 @@ impl<'run> Facts<'run> {
 mod tests {
     use super::*;
     use crate::deciding::result::RunResult;
+
+    #[test]
+    fn faults_are_listed_as_they_came_unless_they_came_together() {
+        let faults = [Some(5.01), Some(5.0), None, Some(2.0)].map(|start_seconds| FaultResult { start_seconds, ..FaultResult::default() });
+        let result = RunResult { faults: faults.into(), ..RunResult::default() };
+        let numbers: Vec<usize> = Facts::from(&result).faults().all.iter().map(|fault| fault.number).collect();
+        assert_eq!(numbers, [4, 1, 2, 3]);
+    }
 
     #[test]
     fn the_time_in_which_nobody_tried_to_buy_is_no_pause_of_sales() {

@@ -29,6 +29,15 @@ pub fn fault_name(kind: &FaultKind, target: &FaultTarget, members: &[MemberIndex
     }
 }
 
+/// The target with the role `leader` in place of the name of the member that leads.
+pub(crate) fn as_leader(target: &FaultTarget, leader: MemberIndex) -> FaultTarget {
+    match target {
+        FaultTarget::Members(TargetRole::Member(member)) if *member == leader => FaultTarget::Members(TargetRole::Leader),
+        FaultTarget::Isolate(TargetRole::Member(member)) if *member == leader => FaultTarget::Isolate(TargetRole::Leader),
+        other => other.clone(),
+    }
+}
+
 /// A target with the members that it turned out to be, unless that is obvious: `leader m2`, `m1`, `majority (m1, m3)`, `all`.
 fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
     use FaultTarget::{Between, Buyers, ClientsOf, Instances, Isolate, Members, OneWay, PeersOf, Split, Survivor};

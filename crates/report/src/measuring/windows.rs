@@ -18,7 +18,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
 
 use crate::measuring::availability::{AvailabilityResult, Outage};
-use crate::measuring::fault_name::fault_name;
+use crate::measuring::fault_name::{as_leader, fault_name};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
 use crate::measuring::recovery::Recovery;
@@ -170,6 +170,8 @@ pub struct FaultHistory {
     pub risked_quorum: bool,
     /// Whether the run may pass without its effect. In older histories, this is `None` unless the fault was assessed.
     pub(crate) miss: Option<Miss>,
+    /// Whether it was injected on the live page.
+    pub(crate) is_by_hand: bool,
     /// `None` until it is healed, and in older histories.
     pub assessment: Option<Assessment>,
 }
@@ -492,8 +494,9 @@ impl FaultHistory {
         let described = &mut self.described;
         let mut add_event = |text: &str| described.events.push(FaultEventResult { at_seconds, text: text.to_owned() });
         match stage {
-            FaultStage::Planned { kind, target, miss, .. } => {
+            FaultStage::Planned { kind, target, miss, by_hand, .. } => {
                 self.miss = *miss;
+                self.is_by_hand = by_hand.is_some();
                 described.kind.clone_from(kind);
                 described.target = target.in_words();
                 described.name = fault_name(kind, target, &[]);
@@ -519,6 +522,9 @@ impl FaultHistory {
                 self.actions.extend_from_slice(actions);
                 described.members = members.iter().map(|member| member.name()).collect();
                 if let Some(target) = &self.target {
+                    // A button of the live page can only name a member, but whoever clicks it sees which one leads.
+                    let target =
+                        &leader.filter(|_| self.is_by_hand).map_or_else(|| target.clone(), |leader| as_leader(target, leader.member));
                     described.name = fault_name(&described.kind, target, members);
                     described.is_aimed_at_leader =
                         matches!(target, FaultTarget::Members(TargetRole::Leader) | FaultTarget::Isolate(TargetRole::Leader));
