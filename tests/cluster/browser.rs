@@ -136,6 +136,27 @@ impl OpenPage {
         }
     }
 
+    /// Opens another address, and waits until the new document has loaded.
+    pub fn go_to(&mut self, url: &str) {
+        self.leave(&format!("location.href = {url:?}"));
+    }
+
+    pub fn reload(&mut self) {
+        self.leave("location.reload()");
+    }
+
+    fn leave(&mut self, statement: &str) {
+        self.evaluate(&format!("window.isOld = true; {statement}"));
+        self.wait_for("!window.isOld && document.readyState === 'complete'");
+    }
+
+    /// Double-clicks a button as soon as it can be used.
+    pub fn double_click(&mut self, id: &str) {
+        let button = format!("document.getElementById({id:?})");
+        self.wait_for(&format!("{button}?.checkVisibility({{ visibilityProperty: true }}) === true && !{button}.disabled"));
+        self.evaluate(&format!("for (const detail of [1, 2]) {button}.dispatchEvent(new MouseEvent('click', {{ detail }}))"));
+    }
+
     /// Writes what the page looks like.
     pub fn picture(&mut self, file: &Path) {
         let picture = self.call("Page.captureScreenshot", &json!({ "format": "png" }));

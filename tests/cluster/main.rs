@@ -85,6 +85,7 @@ mod sale;
 mod scripts;
 mod secrets;
 mod seeded_bugs;
+mod serve;
 mod shared_cluster;
 mod shop_cli;
 mod shrink;

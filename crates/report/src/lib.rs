@@ -29,7 +29,9 @@ pub use measuring::{
     member_outages, member_remarks, operations, orders, rate_search, resources, restores, rollback, sale, series, settling, short_pauses,
     statistics, steps, upgrade, windows,
 };
-pub use rendering::{canary, comparison, drawing, ending, gate_page, index, matrix, matrix_page, summary, synthetic, verification_text};
+pub use rendering::{
+    canary, comparison, drawing, ending, gate_page, index, matrix, matrix_page, served, summary, synthetic, verification_text,
+};
 // The module, and the function of the same name.
 pub use deciding::build;
 

@@ -17,13 +17,12 @@ use crate::deciding::build::Report;
 use crate::deciding::matrix::{MATRIX, MatrixResult, MatrixRow, VariantResult};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::measuring::figure::Unmeasured;
-use crate::measuring::latency::LatencyLine;
 use crate::measuring::statistics::LoadResult;
 
 /// Largest file of a run or a matrix that is read, bytes.
 pub(crate) const FILE_BYTES_MAX: u64 = 256 << 20;
 
-const RESULT: &str = "result.json";
+pub(crate) const RESULT: &str = "result.json";
 
 /// Judges the history in a run directory, or says why it can't.
 pub type Rebuild<'a> = &'a dyn Fn(&Path) -> Result<Report, String>;
@@ -59,7 +58,7 @@ impl Stored {
         if let Ok(result) = serde_json::from_slice(&bytes) {
             return Ok(Self::Current(result));
         }
-        if serde_json::from_slice::<Listing<Value, Value>>(&bytes).is_err() {
+        if serde_json::from_slice::<Listing>(&bytes).is_err() {
             return Err(StoredError::Malformed { path });
         }
         rebuild(directory).map(|report| Self::Rebuilt(Box::new(report))).map_err(|reason| StoredError::NotRebuilt { path, reason })
@@ -78,39 +77,48 @@ pub(crate) fn read_result(directory: &Path) -> Option<RunResult> {
     read(directory, RESULT)
 }
 
-/// What a list of runs shows of each. A directory may hold hundreds, so old ones are listed as they were stored, and not judged again.
+/// The fields that a list of runs needs of an old result.
 #[derive(Deserialize)]
-pub(crate) struct Listing<Load = LoadResult, Line = LatencyLine> {
-    pub(crate) verdict: RunVerdict,
-    pub(crate) started: String,
-    pub(crate) scenario: String,
-    pub(crate) strategy: StrategyName,
-    pub(crate) etcd_version: String,
-    pub(crate) seed: u64,
+struct Listing {
+    verdict: RunVerdict,
     #[serde(default)]
-    pub(crate) is_staged: bool,
-    pub(crate) load: Load,
-    pub(crate) latency: Vec<Line>,
+    interrupted: bool,
+    started: String,
+    scenario: String,
+    strategy: StrategyName,
+    etcd_version: String,
+    seed: u64,
+    #[serde(default)]
+    is_staged: bool,
+    load: Value,
+    latency: Vec<Value>,
 }
 
-/// None if the directory has no result that can be read.
-pub(crate) fn read_listing(directory: &Path) -> Option<Listing> {
-    let Listing { verdict, started, scenario, strategy, etcd_version, seed, is_staged, load, latency }: Listing<Value, Value> =
-        read(directory, RESULT)?;
+/// The result of a run for a list of runs. A directory may hold hundreds, so an old one is not judged again, and has only the fields of a
+/// [`Listing`]. None if the directory has no result that can be read.
+pub(crate) fn read_for_list(directory: &Path) -> Option<RunResult> {
+    read_result(directory).or_else(|| upgraded_listing(read(directory, RESULT)?))
+}
+
+fn upgraded_listing(listing: Listing) -> Option<RunResult> {
+    let Listing { verdict, interrupted, started, scenario, strategy, etcd_version, seed, is_staged, load, latency } = listing;
     let later = json!({
         "per_second": 0, "p95_ms": 0, "mean_ms": 0, "stddev_ms": 0, "too_few_for": [], "at_least": [], "unmeasured": Unmeasured::default()
     });
     let latency = latency.into_iter().map(|line| completed(line, &later)).collect::<Option<_>>()?;
-    Some(Listing {
+    let load = completed(load, &LoadResult::default())?;
+    Some(RunResult {
         verdict,
+        interrupted,
         started,
         scenario,
         strategy,
         etcd_version,
         seed,
         is_staged,
-        load: completed(load, &LoadResult::default())?,
+        load,
         latency,
+        ..RunResult::default()
     })
 }
 
@@ -185,7 +193,7 @@ fn completed<Content: DeserializeOwned>(mut stored: Value, empty: &impl Serializ
     serde_json::from_value(stored).ok()
 }
 
-fn read<Content: DeserializeOwned>(directory: &Path, name: &str) -> Option<Content> {
+pub(crate) fn read<Content: DeserializeOwned>(directory: &Path, name: &str) -> Option<Content> {
     serde_json::from_slice(&run_file::read(directory, name, FILE_BYTES_MAX).ok()?).ok()
 }
 

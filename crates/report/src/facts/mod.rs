@@ -21,7 +21,7 @@ use std::path::Path;
 
 use crate::deciding::comparison::side::Run;
 use crate::deciding::result::{RunResult, with_escaped_text};
-use crate::deciding::stored::{MatrixWithRuns, Rebuild, StoredError, read_matrix_and_runs};
+use crate::deciding::stored::{MatrixWithRuns, Rebuild, StoredError, read_for_list, read_matrix_and_runs};
 
 /// The facts of one run. Times in them count from the start of the run, unless their name says otherwise.
 #[derive(Clone, Copy)]
@@ -49,6 +49,20 @@ impl StoredRun {
     pub(crate) fn of_matrix(directory: &Path, rebuild: Rebuild<'_>) -> Result<MatrixWithRuns<Self>, StoredError> {
         let (matrix, results) = read_matrix_and_runs(directory, rebuild)?;
         Ok((matrix, results.into_iter().map(|result| Some(Self(with_escaped_text(&result?)))).collect()))
+    }
+
+    pub(crate) fn facts(&self) -> Facts<'_> {
+        Facts::from(&self.0)
+    }
+}
+
+/// A run that was read for a list of runs. Its text is not escaped, and an old one has only its verdict, setup, load and latency.
+pub(crate) struct RunInList(RunResult);
+
+impl RunInList {
+    /// None if the directory has no result that can be read.
+    pub(crate) fn read(directory: &Path) -> Option<Self> {
+        read_for_list(directory).map(Self)
     }
 
     pub(crate) fn facts(&self) -> Facts<'_> {

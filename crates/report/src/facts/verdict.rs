@@ -29,6 +29,15 @@ pub(crate) enum EarlyEnd {
     Stopped,
 }
 
+impl EarlyEnd {
+    pub(crate) fn in_words(self) -> &'static str {
+        match self {
+            Self::Interrupted => "interrupted",
+            Self::Stopped => "stopped early",
+        }
+    }
+}
+
 impl Judgement<'_> {
     /// The word that heads a run. The last line says "pass" even with warnings.
     pub(crate) fn heading(&self) -> &'static str {

@@ -1,38 +1,65 @@
-//! The page over all runs of a directory: `index.html`.
+//! The page over all runs below a directory: `index.html`.
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
-use ticketcd_base::settings::period::Period;
 use ticketcd_history::run_file;
 
 use crate::deciding::build::ReportError;
-use crate::deciding::matrix::MATRIX;
-use crate::deciding::result::{RunVerdict, started_at};
-use crate::deciding::stored::{FILE_BYTES_MAX, Listing, is_plain_name, read_listing, read_matrix};
-use crate::measuring::latency::{Clock, Statistic, main_line};
+use crate::deciding::matrix::MatrixResult;
+use crate::deciding::result::RunVerdict;
+use crate::deciding::stored::{self, FILE_BYTES_MAX, read_matrix};
+use crate::facts::verdict::EarlyEnd;
+use crate::facts::{Facts, RunInList};
+use crate::measuring::latency::Statistic;
 use crate::numbers::{counted, rate};
+use crate::rendering::comparison::{Comparison, GateOutcome};
 use crate::rendering::files::{PAGE, escaped, write_html};
+use crate::rendering::folder::{search, within};
+use crate::rendering::gate_page::COMPARISON;
+use crate::rendering::operation_table::operation_title;
 use crate::rendering::summary::verdict_word;
-use crate::table::Table;
+use crate::table::{BAD, DOUBTFUL, GOOD, Table, Tone};
 
 pub const INDEX: &str = "index.html";
+
+/// The worst comes first.
+const VERDICTS: [RunVerdict; 6] = [
+    RunVerdict::Violation,
+    RunVerdict::ProgramFailed,
+    RunVerdict::Unknown,
+    RunVerdict::Invalid,
+    RunVerdict::ObjectiveMissed,
+    RunVerdict::Pass,
+];
 
 #[derive(Template)]
 #[template(path = "index.html")]
 struct Page {
     summary: String,
-    /// Whether the directory is itself a matrix.
-    has_own_page: bool,
-    matrices: Table,
+    series: Table,
+    comparisons: Table,
     runs: Table,
+    links: Vec<String>,
+    is_incomplete: bool,
 }
 
-/// The page over the runs in a directory, and those of the matrices in it; the newest come first. Directories without a readable
+/// What the list keeps of a run. The results of hundreds of runs would take much memory.
+struct Row {
+    path: String,
+    started_at: String,
+    verdict: RunVerdict,
+    /// What the line above the table counts it as.
+    counted_as: &'static str,
+    tone: Tone,
+    /// The cells after its name.
+    cells: [String; 8],
+}
+
+/// The page over the runs, series and comparisons below a directory; the newest runs come first. Directories without a readable
 /// `result.json` are left out: they are runs that still go on, or something else.
 pub fn index(directory: &Path) -> Result<String, ReportError> {
     Ok(printable::lines(&page(directory)?.to_string()).into_owned())
@@ -59,78 +86,113 @@ fn is_ours(directory: &Path) -> bool {
 }
 
 fn page(directory: &Path) -> Result<Page, ReportError> {
-    let mut runs: Vec<(String, Listing)> = Vec::new();
-    let mut matrices = Table::new(&["matrix", "runs"]);
-    for name in directories(directory)?.into_iter().sorted().rev() {
-        let path = directory.join(&name);
-        if let Some(run) = read_listing(&path) {
-            runs.push((name, run));
-        } else if let Some(matrix) = read_matrix(&path) {
-            if run_file::read(&path, PAGE, FILE_BYTES_MAX).is_ok() {
-                matrices.row("", link(&name), [name.clone(), format!("{}, {}", matrix.scenario, counted(matrix.rows.len() as u64, "run"))]);
-            }
-            let of_row = |row: &str| Some((format!("{name}/{row}"), read_listing(&path.join(row))?));
-            // A matrix of someone else may name any directory.
-            let rows = matrix.rows.iter().filter(|row| is_plain_name(&row.directory));
-            runs.extend(rows.filter_map(|row| of_row(&row.directory)));
+    let found = search(directory)?;
+    let own_name = directory.canonicalize().ok().and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
+    let name_of = |path: &str| if path.is_empty() { own_name.clone().unwrap_or_else(|| ".".to_owned()) } else { path.to_owned() };
+
+    let read = |path: &String| Some(Row::new(path, RunInList::read(&directory.join(path))?.facts()));
+    let mut rows = found.runs.iter().filter_map(read).collect_vec();
+    rows.sort_by(|one, other| (&other.started_at, &one.path).cmp(&(&one.started_at, &other.path)));
+    let summary = summary(&rows);
+    let mut runs =
+        Table::new(&["run", "!verdict", "started, UTC", "scenario", "load", "etcd", "#seed", "#throughput", "#p99"]).named("cards");
+    for row in rows {
+        runs.row(row.tone.class, link(&row.path), [name_of(&row.path)].into_iter().chain(row.cells));
+    }
+
+    let mut series = Table::new(&["series", "!verdict", "runs"]).named("cards");
+    for path in found.series.iter().sorted().rev() {
+        let folder = directory.join(path);
+        let Some(matrix) = read_matrix(&folder).filter(|_| run_file::open(&folder, PAGE, FILE_BYTES_MAX).is_ok()) else { continue };
+        let (verdict, tone) = verdict_of_series(&folder, &matrix);
+        series.row(
+            tone.class,
+            link(path),
+            [name_of(path), verdict, format!("{}, {}", matrix.scenario, counted(matrix.rows.len() as u64, "run"))],
+        );
+    }
+
+    let mut comparisons = Table::new(&["comparison", "sides"]).named("cards");
+    for (path, title) in found.comparisons {
+        comparisons.row("", address(&path), [path, title]);
+    }
+    Ok(Page { summary, series, comparisons, runs, links: found.links, is_incomplete: found.is_incomplete })
+}
+
+/// The page of the run or the series in a folder, relative to the index.
+pub(super) fn link(folder: &str) -> String {
+    address(&within(folder, PAGE))
+}
+
+fn address(path: &str) -> String {
+    path.split('/').map(escaped).join("/")
+}
+
+impl Row {
+    fn new(path: &str, facts: Facts<'_>) -> Self {
+        let setup = facts.setup();
+        let judgement = facts.judgement();
+        let early_end = judgement.early_end.map(EarlyEnd::in_words);
+        // A pass says little about a run that did not reach its end.
+        let unfinished_pass = early_end.filter(|_| judgement.verdict == RunVerdict::Pass);
+        let dash = || "–".to_owned();
+        let p99 = facts.main_latency().map(|line| format!("{} {}", operation_title(line.operation), line.figure(Statistic::P99).in_cell()));
+        Self {
+            path: path.to_owned(),
+            started_at: setup.started_at.clone(),
+            verdict: judgement.verdict,
+            counted_as: unfinished_pass.unwrap_or(judgement.heading()),
+            tone: if unfinished_pass.is_some() { DOUBTFUL } else { judgement.tone() },
+            cells: [
+                [judgement.heading()].into_iter().chain(early_end).join(", "),
+                setup.started_at,
+                setup.scenario.to_owned(),
+                setup.strategy.to_string(),
+                setup.etcd_version.to_owned(),
+                setup.seed.to_string(),
+                throughput(facts).unwrap_or_else(dash),
+                p99.unwrap_or_else(dash),
+            ],
         }
     }
-    runs.sort_by(|(one_name, one), (other_name, other)| (&other.started, one_name).cmp(&(&one.started, other_name)));
-    let mut table = Table::new(&["run", "!verdict", "started, UTC", "scenario", "strategy", "etcd", "#seed", "#sold", "#p99"]);
-    for (name, run) in &runs {
-        table.row(run.verdict.tone().class, link(name), cells(name, run));
+}
+
+fn throughput(facts: Facts<'_>) -> Option<String> {
+    // The mean rate of a search says nothing, because the search chose it.
+    if let Some(capacity) = facts.capacity() {
+        return capacity.per_second.map(|_| format!("capacity {}", capacity.figure().in_cell()));
     }
-    let has_own_page = run_file::read(directory, MATRIX, FILE_BYTES_MAX).is_ok();
-    Ok(Page { summary: summary(&runs), has_own_page, matrices, runs: table })
+    facts.throughput().filter(|_| facts.has_load()).map(|throughput| rate(throughput.per_second))
 }
 
-/// The page of a run or a matrix, relative to the index.
-fn link(name: &str) -> String {
-    format!("{}/{PAGE}", name.split('/').map(escaped).join("/"))
+/// The decision of a gate or of `verify`, or else the worst verdict among the runs.
+fn verdict_of_series(folder: &Path, matrix: &MatrixResult) -> (String, Tone) {
+    let gate = matrix.gate.as_ref().and_then(|_| stored::read::<Comparison>(folder, COMPARISON)?.gate);
+    let worst = VERDICTS.into_iter().find(|verdict| matrix.rows.iter().any(|row| row.verdict == *verdict));
+    let verdict = matrix.verification.as_ref().map(|verification| verification.verdict).or(worst).unwrap_or(RunVerdict::Unknown);
+    let (word, tone) = match gate.map(|gate| gate.outcome) {
+        Some(GateOutcome::Passed) => ("gate passed", GOOD),
+        Some(GateOutcome::Failed) => ("gate failed", BAD),
+        Some(GateOutcome::Undecided) => ("gate undecided", DOUBTFUL),
+        None => (verdict_word(verdict), verdict.tone()),
+    };
+    if !matrix.interrupted {
+        return (word.to_owned(), tone);
+    }
+    (format!("{word}, interrupted"), if tone == GOOD { DOUBTFUL } else { tone })
 }
 
-/// The names of the directories in it.
-fn directories(directory: &Path) -> Result<Vec<String>, ReportError> {
-    let unreadable = |error| ReportError::File { path: directory.to_owned(), error };
-    let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(unreadable)?;
-    let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
-    Ok(entries.iter().filter(|entry| is_directory(entry)).filter_map(|entry| entry.file_name().into_string().ok()).collect())
-}
-
-fn cells(name: &str, run: &Listing) -> [String; 9] {
-    let dash = || "–".to_owned();
-    let p99 = main_line(&run.latency, &Period::Steady, Clock::Response).map(|line| line.figure(Statistic::P99).with_unit());
-    [
-        name.to_owned(),
-        verdict_word(run.verdict).to_owned(),
-        started_at(&run.started),
-        run.scenario.clone(),
-        run.strategy.to_string(),
-        run.etcd_version.clone(),
-        run.seed.to_string(),
-        if run.load.orders() > 0 && run.load.accepted() == 0 && !run.is_staged { rate(run.load.purchases_per_second) } else { dash() },
-        p99.unwrap_or_else(dash),
-    ]
-}
-
-fn summary(runs: &[(String, Listing)]) -> String {
-    let of = |verdict| runs.iter().filter(|(_, run)| run.verdict == verdict).count() as u64;
-    let all = [
-        RunVerdict::Violation,
-        RunVerdict::ProgramFailed,
-        RunVerdict::Unknown,
-        RunVerdict::Invalid,
-        RunVerdict::ObjectiveMissed,
-        RunVerdict::Pass,
-    ];
-    let parts = all.into_iter().filter(|verdict| of(*verdict) > 0).map(|verdict| format!("{} {}", of(verdict), verdict_word(verdict)));
-    let parts: Vec<String> = parts.collect();
-    let count = counted(runs.len() as u64, "run");
-    if parts.is_empty() { count } else { format!("{count}: {}", parts.join(", ")) }
+fn summary(rows: &[Row]) -> String {
+    let ranked = rows.iter().map(|row| (VERDICTS.iter().position(|verdict| *verdict == row.verdict), row.counted_as));
+    let parts = ranked.sorted().dedup_with_count().map(|(runs, (_, word))| format!("{runs} {word}")).join(", ");
+    let count = counted(rows.len() as u64, "run");
+    if parts.is_empty() { count } else { format!("{count}: {parts}") }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use ticketcd_history::run_info::RunInfo;
 
     use super::*;
@@ -154,6 +216,32 @@ mod tests {
         assert!(page.contains("2 runs: 1 violation, 1 pass"), "{page}");
         let (new, old) = (page.find("new/report.html").unwrap(), page.find("old%20%26%20%3Codd%3E/report.html").unwrap());
         assert!(new < old && !page.contains("going-on") && !page.contains("<odd>"), "{page}");
+    }
+
+    #[test]
+    fn runs_are_found_at_any_depth_but_not_behind_a_link() {
+        let directory = tempfile::tempdir().unwrap();
+        let reports = directory.path().join("reports");
+        for name in ["reports/demo/1-naive", "reports/a/b/c", "reports/.hidden", "elsewhere"] {
+            add(directory.path(), name, "2026-01-01T00:00:00Z", RunVerdict::Pass);
+        }
+        std::os::unix::fs::symlink(directory.path().join("elsewhere"), reports.join("linked")).unwrap();
+        let page = index(&reports).unwrap();
+        for part in ["2 runs: 2 pass", "\"demo/1-naive/report.html\"", "\"a/b/c/report.html\"", "not followed: linked."] {
+            assert!(page.contains(part), "{part} is not in {page}");
+        }
+        assert!(index(&reports.join("a/b/c")).unwrap().contains("<a href=\"report.html\">c</a>"));
+    }
+
+    #[test]
+    fn an_interrupted_run_is_not_a_plain_pass() {
+        let directory = tempfile::tempdir().unwrap();
+        let result = RunResult { verdict: RunVerdict::Pass, interrupted: true, ..describe(RunInfo::default()) };
+        fs::write(directory.path().join("result.json"), serde_json::to_vec(&result).unwrap()).unwrap();
+        let page = index(directory.path()).unwrap();
+        for part in ["1 run: 1 interrupted", "<tr class=\"unknown\">", ">pass, interrupted<"] {
+            assert!(page.contains(part), "{part} is not in {page}");
+        }
     }
 
     #[test]

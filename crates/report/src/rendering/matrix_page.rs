@@ -72,6 +72,7 @@ fn page(directory: &Path, matrix: &MatrixResult, runs: &[Option<StoredRun>]) -> 
     let left_out = (variants.len() > CLASSES.len()).then(|| format!("The first {} variants are drawn.", CLASSES.len()));
     Page {
         title: format!("{}: {}", matrix.scenario, counted(matrix.rows.len() as u64, "run")),
+        is_comparison: false,
         content: document::html(blocks(matrix, Format::Html, Screen::none())),
         curves: curves(matrix),
         drawn: mean.into_iter().chain(left_out).collect(),

@@ -15,7 +15,6 @@ use crate::facts::Facts;
 use crate::facts::checks::Check;
 use crate::facts::conclusion::{Cause, Conclusion, Culprit};
 use crate::facts::faults::{Faults, Remark, RemarkKind};
-use crate::facts::verdict::EarlyEnd;
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::figure::Figure;
 use crate::measuring::latency::Statistic;
@@ -180,11 +179,7 @@ pub fn last_line<'run>(facts: impl Into<Facts<'run>>, directory: &Path, screen: 
     let directory = directory.display().to_string();
     let quoted = printable::shell::word(&directory);
     let directory = printable::text(&directory);
-    let ending = match judgement.early_end {
-        Some(EarlyEnd::Interrupted) => ", interrupted",
-        Some(EarlyEnd::Stopped) => ", stopped early",
-        None => "",
-    };
+    let ending = judgement.early_end.map(|end| format!(", {}", end.in_words())).unwrap_or_default();
     let verdict = screen.paint(judgement.tone().style, verdict_word(judgement.verdict));
     let mut parts = vec![format!("{verdict}{ending}"), format!("seed {}", setup.seed), directory.to_string()];
     match synthetic::command(setup.etcd) {

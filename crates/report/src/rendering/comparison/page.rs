@@ -29,6 +29,7 @@ use crate::table::Table;
 #[template(path = "choice.html")]
 pub(crate) struct Page {
     pub(crate) title: String,
+    pub(crate) is_comparison: bool,
     pub(crate) content: String,
     pub(crate) curves: Option<Curves>,
     /// Which runs the `charts` show.
@@ -48,7 +49,7 @@ pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side, director
     let runs = runs.filter_map(|(run, link)| Some(ListedRun { name: &run.directory, link, row: run.row.as_ref()? })).collect_vec();
     let content = document::html(blocks(comparison, Format::Html, Screen::none(), true));
     let drawn = "Each line is the mean of a side's runs.".to_owned();
-    Page { title, content, curves: None, drawn, charts: charts(&lines), runs: run_table(&runs) }.render()
+    Page { title, is_comparison: true, content, curves: None, drawn, charts: charts(&lines), runs: run_table(&runs) }.render()
 }
 
 /// The link from a page in the directory `from` to the report of a run. It is relative, so that it survives in a CI system's artifact.

@@ -156,6 +156,11 @@ impl SaleChart {
         })
     }
 
+    /// The first and the last second of its axis, so that another chart can share that axis.
+    pub fn seconds(&self) -> [f64; 2] {
+        [self.time.start, self.time.end]
+    }
+
     pub(super) fn shows_oversell(&self) -> bool {
         self.mark.is_some()
     }
