@@ -60,6 +60,31 @@ struct Room {
     phones: Vec<Phone>,
     by_key: HashMap<String, usize>,
     sale: Option<OpenRound>,
+    /// The sale that takes no more orders, until those that it has taken are answered.
+    closing: Option<OpenRound>,
+}
+
+impl Room {
+    /// Returns false if no sale was taking orders.
+    fn refuse_orders(&mut self) -> bool {
+        let Some(sale) = self.sale.take() else { return false };
+        self.closing = Some(sale);
+        self.stage = Stage::Checking;
+        true
+    }
+
+    fn end_load(&mut self) {
+        if let Some(sale) = self.closing.take() {
+            sale.ended.cancel();
+        }
+    }
+
+    /// An order that is answered after the end of the load is not evidence, and a short round may have no other orders.
+    fn end_load_if_idle(&mut self) {
+        if !self.phones.iter().any(Phone::is_waiting) {
+            self.end_load();
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -150,14 +175,25 @@ impl Classroom {
         (received, ended)
     }
 
-    /// Ends the current round's sale. Returns false if there is none.
+    /// Ends the current round's sale as soon as its orders are answered, and takes no more. Returns false if there is none.
     pub(crate) fn end_sale(&self) -> bool {
         self.change(|room| {
-            let Some(sale) = room.sale.take() else { return false };
-            sale.ended.cancel();
-            room.stage = Stage::Checking;
-            true
+            let was_open = room.refuse_orders();
+            room.end_load_if_idle();
+            was_open
         })
+    }
+
+    /// Tells the phones what became of the orders that have no answer. If the run `is_audited`, the seats show all that etcd has sold.
+    pub fn settle(&self, is_audited: bool) {
+        self.change(|Room { phones, seats, .. }| {
+            for Phone { name, taps, .. } in phones {
+                for (seat, told) in taps.iter_mut().filter(|(_, told)| matches!(told, Told::Waiting | Told::Unknown)) {
+                    let is_held = seats.get(*seat as usize - 1).is_some_and(|users| users.contains(name));
+                    *told = if is_audited && !is_held { Told::Failed } else { Told::Unknown };
+                }
+            }
+        });
     }
 
     /// Ends the lesson, and waits until the phones know that. They would otherwise take the server's end for a lost connection.
@@ -256,7 +292,8 @@ mod tests {
     fn a_name_is_given_once() {
         let classroom = Classroom::new(4);
         assert!(classroom.join(" Blue  Fox ", address(1)).is_ok());
-        for taken in ["blue fox", "Blue Fox\u{fe0f}", "Robot 1", "Nobody"] {
+        assert!(classroom.join("Zo\u{eb}", address(1)).is_ok());
+        for taken in ["blue fox", "Blue Fox\u{fe0f}", "Zoe\u{308}", "\u{ff22}lue Fox", "Robot 1", "Nobody"] {
             assert_eq!(classroom.join(taken, address(2)), Err(Refusal::NameTaken), "{taken}");
         }
     }
@@ -296,7 +333,29 @@ mod tests {
         );
         let wish = wishes.try_recv().unwrap();
         assert_eq!((wish.buyer, wish.user.as_str(), wish.seat), (1, "B", 4));
-        assert!(wishes.is_empty() && classroom.end_sale() && ended.is_cancelled());
+        assert!(wishes.is_empty() && classroom.end_sale() && !classroom.end_sale());
         assert_eq!(classroom.tap(0, 1), Err(Refusal::NotOnSale));
+        assert!(!ended.is_cancelled(), "an order still waits for its answer");
+        classroom.change(|room| {
+            room.phones[buyer].taps[0].1 = Told::Sold;
+            room.end_load_if_idle();
+        });
+        assert!(ended.is_cancelled());
+    }
+
+    #[test]
+    fn after_the_audit_a_phone_knows_whose_seat_it_is() {
+        let told_after = |is_audited| {
+            let classroom = Classroom::new(4);
+            classroom.join("Ann", address(1)).unwrap();
+            classroom.change(|room| {
+                room.phones[0].taps = vec![(1, Told::Unknown), (2, Told::Unknown), (3, Told::Waiting)];
+                room.seats[0] = vec!["Ann".to_owned()];
+            });
+            classroom.settle(is_audited);
+            classroom.change(|room| room.phones[0].taps.iter().map(|(_, told)| *told).collect::<Vec<_>>())
+        };
+        assert_eq!(told_after(true), [Told::Unknown, Told::Failed, Told::Failed]);
+        assert_eq!(told_after(false), [Told::Unknown; 3]);
     }
 }

@@ -7,11 +7,13 @@ use itertools::Itertools as _;
 use rand::RngExt as _;
 use serde::Serialize;
 use ticketcd_base::printable;
+use unicode_normalization::UnicodeNormalization as _;
 
 pub(super) const PHONES_MAX: usize = 1_000;
 /// A whole class may share one address behind a router, but one device must not take every place.
 pub(super) const PHONES_PER_ADDRESS_MAX: usize = 400;
 
+/// `phone.js` has the same constant.
 const NAME_CHARACTERS_MAX: usize = 16;
 /// In each round.
 pub(super) const SEATS_PER_PHONE_MAX: usize = 3;
@@ -103,19 +105,19 @@ impl Phone {
 
 /// The name with single spaces, unless it is empty, too long, or could change how other text is shown.
 pub(super) fn valid_name(typed: &str) -> Result<String, Refusal> {
-    let name = typed.split_whitespace().join(" ");
+    let name = typed.nfc().collect::<String>().split_whitespace().join(" ");
     let is_valid = (1..=NAME_CHARACTERS_MAX).contains(&name.chars().count()) && printable::text(&name) == name && !folded(&name).is_empty();
     if is_valid { Ok(name) } else { Err(Refusal::InvalidName) }
 }
 
-/// What is left of a name without case, spaces and the characters that show nothing. Names that agree in this look the same.
+/// What is left of a name without case, Unicode form, spaces and the characters that show nothing. Names that agree in this look the same.
 fn folded(name: &str) -> String {
     let is_blank = |letter: &char| {
         let is_filler = matches!(letter, ' ' | '\u{34f}' | '\u{115f}' | '\u{1160}' | '\u{2800}' | '\u{3164}' | '\u{ffa0}');
         is_filler
             || matches!(letter, '\u{17b4}'..='\u{17b5}' | '\u{180b}'..='\u{180f}' | '\u{200b}'..='\u{200d}' | '\u{fe00}'..='\u{fe0f}' | '\u{e0000}'..='\u{e0fff}')
     };
-    name.to_lowercase().chars().filter(|letter| !is_blank(letter)).collect()
+    name.nfkd().filter(|letter| !is_blank(letter)).collect::<String>().to_lowercase()
 }
 
 /// Random letters and digits that are hard to confuse, five bits each.

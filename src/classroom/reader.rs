@@ -22,14 +22,24 @@ impl Classroom {
     }
 }
 
+impl RoomReader {
+    fn end_sale_now(&self) {
+        self.classroom.change(|room| {
+            room.refuse_orders();
+            room.end_load();
+        });
+    }
+}
+
 impl Reader for RoomReader {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
         match event {
             Event::OrderClosed(closed) => self.classroom.change(|room| {
                 let last = room.phones.get_mut(closed.order.buyer as usize).and_then(|phone| phone.taps.last_mut());
                 last.into_iter().for_each(|(_, answer)| *answer = told(&closed.outcome));
+                room.end_load_if_idle();
             }),
-            Event::Phase(began) if began.phase == Phase::LoadOver => drop(self.classroom.end_sale()),
+            Event::Phase(began) if began.phase == Phase::LoadOver => self.end_sale_now(),
             _ => {}
         }
         // A seat's key has room for only one owner, but the purchase records keep everybody who has paid for it.
@@ -45,7 +55,7 @@ impl Reader for RoomReader {
     }
 
     fn finish(self: Box<Self>) -> io::Result<()> {
-        self.classroom.end_sale();
+        self.end_sale_now();
         Ok(())
     }
 }

@@ -19,6 +19,11 @@ impl Classroom {
         let _ = tokio::time::timeout(WAIT_MAX, versions.wait_for(|version| *version != seen)).await;
     }
 
+    /// Waits until the lesson is over, but not for long. Returns whether it is.
+    pub(crate) async fn is_over_soon(&self) -> bool {
+        tokio::time::timeout(WAIT_MAX, self.wait_until(|room| room.stage == Stage::Over)).await.is_ok()
+    }
+
     pub(crate) fn view_of_phone(&self, buyer: usize) -> Value {
         // Read first, so that a change in between makes the phone ask again.
         let version = *self.version.borrow();

@@ -9,6 +9,10 @@ const RETRY = 1000;
 const TIMEOUT = 5000;
 // How long the server may hold a request for news: WAIT_MAX in classroom/view.rs.
 const WAIT_MAX = 5000;
+// NAME_CHARACTERS_MAX in classroom/phone.rs.
+const NAME_CHARACTERS_MAX = 16;
+const OVER = "The lesson is over. Thank you for taking part! You can close this page.";
+const UNREACHABLE = "The shop can't be reached. If the lesson is over, close this page. Trying again…";
 const KEY = /^[a-z0-9]{32}$/;
 const SIGNS = { free: "", taken: "–", waiting: "…", unknown: "?", sold: "✓", twice: "✖" };
 
@@ -21,6 +25,8 @@ let key = storedKey ?? location.hash.slice(1).match(KEY)?.[0];
 let view = null;
 // Why the last tap placed no order. It is shown until the next tap, order or stage.
 let refusal = "";
+// The seat whose order is on its way to the shop.
+let ordering = null;
 // Aborts the current request for news.
 let polling = null;
 
@@ -52,7 +58,7 @@ async function request(path, { body, timeout = TIMEOUT, controller = new AbortCo
 function stageText({ name, stage, round, seats_max }) {
   if (stage === "open") return `Round ${round.number}: tap up to ${seats_max} seats. The front row is the best!`;
   if (stage === "starting") return `Round ${round.number} is about to open. Get ready!`;
-  if (stage === "over") return "The lesson is over. Thank you for taking part! You can close this page.";
+  if (stage === "over") return OVER;
   return round ? `Round ${round.number} is over. Look at the projector.` : `Welcome, ${name}. The sale opens when your teacher starts it.`;
 }
 
@@ -64,7 +70,8 @@ function answerTo({ seat, told, is_held, others }) {
   if (told === "waiting") return [`… Buying seat ${seat}`, "unknown"];
   if (told === "unknown" && is_held) return [`✓ The shop's request failed, but etcd had carried it out: seat ${seat} is yours.`, rivals ? "violation" : "pass"];
   if (told === "unknown") return [`? The shop got no response for seat ${seat}, so it may or may not be yours.`, "unknown"];
-  return [`Your order for seat ${seat} failed, and you were not charged. ${rivals ? `It went to ${rivals}.` : "Try again."}`, "unknown"];
+  const sequel = rivals ? `It went to ${rivals}.` : view.stage === "open" ? "Try again." : "The seat is not yours.";
+  return [`Your order for seat ${seat} failed, and you were not charged. ${sequel}`, "unknown"];
 }
 
 function say(text, tone) {
@@ -94,6 +101,7 @@ function show(next) {
   });
   const sold = mine.filter(({ told }) => told === "sold").map(({ seat }) => seat).sort((one, other) => one - other);
   byId("mine").textContent = sold.length > 0 ? `Your ${sold.length === 1 ? "seat" : "seats"}: ${sold.join(", ")}` : "";
+  byId("who").textContent = view.name;
   byId("stage").textContent = stageText(view);
   say(...(refusal ? [refusal, "unknown"] : view.taps.length > 0 ? answerTo(view.taps[view.taps.length - 1]) : ["", ""]));
   byId("other-student").textContent = `Not ${view.name}? Join under your own name.`;
@@ -107,11 +115,15 @@ function show(next) {
 }
 
 async function buy(seat) {
+  // A double tap is one order.
+  if (ordering === seat) return;
+  ordering = seat;
   const orders = view.taps.length;
   refusal = "";
   if (!view.taps.some(({ told }) => told === "waiting")) say(`… Buying seat ${seat}`, "unknown");
   try {
-    const { ok, text } = await request(`buy?phone=${key}`, { body: seat });
+    const { ok, status, text } = await request(`buy?phone=${key}`, { body: seat });
+    if (status === 429) setTimeout(withdraw, RETRY, text);
     // A refusal must not hide the answer that the student is waiting for.
     if (!ok && !view.taps.some(({ told }) => told === "waiting")) refusal = text;
     show(ok ? JSON.parse(text) : view);
@@ -121,7 +133,16 @@ async function buy(seat) {
     refusal = "The connection failed. Your order may not have reached the shop.";
     show(view);
     askAgain();
+  } finally {
+    if (ordering === seat) ordering = null;
   }
+}
+
+/** Removes a refusal that is no longer true. */
+function withdraw(text) {
+  if (refusal !== text) return;
+  refusal = "";
+  show(view);
 }
 
 /** Gives up on the current request for news, whose connection may be dead. */
@@ -148,7 +169,7 @@ async function follow() {
       await sleep(ok ? PAUSE : RETRY);
     } catch {
       if (++failures === 1) continue;
-      byId("stage").textContent = "The shop can't be reached. If the lesson is over, close this page. Trying again…";
+      byId("stage").textContent = UNREACHABLE;
       await sleep(RETRY);
     }
   }
@@ -161,10 +182,40 @@ function showForm() {
   byId("answer").hidden = false;
   byId("other-student").hidden = true;
   byId("stage").textContent = "";
+  awaitEnd();
 }
+
+/** Tells a student who has not joined that the lesson is over. */
+async function awaitEnd() {
+  while (!byId("join").hidden) {
+    const response = await request("over", { timeout: TIMEOUT + WAIT_MAX }).catch(() => null);
+    if (byId("join").hidden) return;
+    if (response?.text === "true") {
+      byId("join").hidden = true;
+      byId("answer").hidden = true;
+      byId("stage").textContent = OVER;
+      document.body.classList.add("idle");
+      return;
+    }
+    byId("stage").textContent = response?.ok ? "" : UNREACHABLE;
+    if (!response?.ok) await sleep(RETRY);
+  }
+}
+
+/** Says so if the name is too long, and otherwise removes what was said about an earlier name. */
+function checkName() {
+  const { length } = [...byId("name").value.normalize().trim().replace(/\s+/g, " ")];
+  const fits = length <= NAME_CHARACTERS_MAX;
+  say(fits ? "" : `This name has ${length} characters, but a seat has room for ${NAME_CHARACTERS_MAX}.`, fits ? "" : "unknown");
+  return fits;
+}
+
+byId("limit").textContent = `(up to ${NAME_CHARACTERS_MAX} characters)`;
+byId("name").oninput = checkName;
 
 byId("join").onsubmit = async (event) => {
   event.preventDefault();
+  if (!checkName()) return;
   const button = byId("join").querySelector("button");
   button.disabled = true;
   keepKey();

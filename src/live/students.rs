@@ -50,6 +50,7 @@ impl Entrance {
             .route("/phone.js", get(|| asset("text/javascript; charset=utf-8", include_str!("phone.js"))))
             .route("/phone.css", get(|| asset("text/css; charset=utf-8", include_str!("phone.css"))))
             .route(&format!("{path}/join"), post(join))
+            .route(&format!("{path}/over"), get(is_over))
             .route(&format!("{path}/buy"), post(buy))
             .route(&format!("{path}/hall"), get(move |State(classroom), uri| hall(classroom, uri, over)))
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
@@ -103,6 +104,11 @@ async fn hall(classroom: Classroom, uri: Uri, over: CancellationToken) -> Result
         over.run_until_cancelled(classroom.changed_since(seen)).await;
     }
     Ok(view(&classroom, buyer))
+}
+
+/// Tells a phone that has not joined whether the lesson is over, as soon as it is.
+async fn is_over(State(classroom): State<Classroom>) -> Response {
+    ([(header::CACHE_CONTROL, "no-store")], classroom.is_over_soon().await.to_string()).into_response()
 }
 
 fn admit(classroom: &Classroom, uri: &Uri) -> Result<usize, Refusal> {

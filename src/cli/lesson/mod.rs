@@ -78,7 +78,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
             None => teach(&scenario, &lesson, &args, projector.as_ref()).await,
         };
         if let Some(projector) = &projector {
-            projector.end(taught.as_ref().ok().map(|(exit, _)| *exit)).await?;
+            projector.end(taught.as_ref().ok().map(|(_, directory)| directory.as_path())).await?;
         }
         taught
     };

@@ -1,11 +1,12 @@
 //! A lesson's waits for the teacher, who starts and ends it on the live page.
 
+use std::path::Path;
 use std::time::Duration;
 
 use ticketcd_base::terminal::note;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::{Exit, Failure, cannot};
+use crate::cli::{Failure, cannot};
 use crate::live::{LessonStage, Page, Slides};
 use crate::run::{self, Finished, RunOptions, interrupt};
 
@@ -64,12 +65,13 @@ impl Projector {
     }
 
     /// Keeps the page up while the teacher explains, and then tells the projector and the phones that the lesson is over.
-    /// `exit` is `None` if the lesson failed.
-    pub(super) async fn end(&self, exit: Option<Exit>) -> Result<(), Failure> {
-        if exit.is_none() {
+    /// `last_run` is `None` if the lesson failed, and empty if it was stopped before its first run.
+    pub(super) async fn end(&self, last_run: Option<&Path>) -> Result<(), Failure> {
+        if last_run.is_none() {
             self.slides.remark("The lesson could not go on. The terminal says why.");
         }
-        if exit.is_none_or(|exit| exit == Exit::INTERRUPTED) {
+        // However a sale was ended, the class still gets its result and the answer.
+        if last_run.is_none_or(|directory| directory.as_os_str().is_empty()) {
             self.slides.advance_to(LessonStage::Ended);
         } else {
             self.slides.advance_to(LessonStage::Concluded);
@@ -81,7 +83,7 @@ impl Projector {
             classroom.finish().await;
         }
         // After a failure, there is no report for which the server would wait.
-        if exit.is_none() && self.page.has_viewers() {
+        if last_run.is_none() && self.page.has_viewers() {
             tokio::time::sleep(LAST_NEWS_TIME).await;
         }
         Ok(())

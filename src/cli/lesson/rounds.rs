@@ -64,6 +64,7 @@ pub(super) async fn teach(
             let name = if attempt == 1 { format!("round-{number}") } else { format!("round-{number}-try-{attempt}") };
             let options = RunOptions::new(scenario.clone(), args.seed, Some(directory.join(name)));
             let finished = run::run(RunOptions { page: page.cloned(), classroom: Some(classroom.clone()), ..options }).await?;
+            classroom.settle(matches!(finished.result.verdict, RunVerdict::Pass | RunVerdict::Violation));
             let shown = for_class(&finished.result, scenario);
             page.iter().for_each(|page| page.explain_run(Facts::from(&shown)));
             tell(&shown, &finished.directory, screen)?;
@@ -88,6 +89,7 @@ pub(super) async fn teach(
             let advice = match result.verdict {
                 RunVerdict::Violation => None,
                 _ if result.load.orders() == 0 => Some("Nobody tapped a seat in this round."),
+                RunVerdict::Unknown if result.load.sold == 0 => Some("The round ended before a seat was sold."),
                 _ => has_no_collision.then_some("The shop was lucky: nobody got the same seat. Go for the front row!"),
             };
             if let Some(advice) = advice {
@@ -96,7 +98,8 @@ pub(super) async fn teach(
                 classroom.remark(NOT_SHOWN);
                 warn(&format!("This round did not end as the lesson expects ({difference})."), screen)?;
             }
-            is_answer_in_doubt |= advice.is_none();
+            // A round without a verdict proves nothing, but only an unexpected violation speaks against the answer.
+            is_answer_in_doubt |= result.verdict == RunVerdict::Violation;
             if advice.is_none() || !waits_for_teacher || attempt == TRIES_MAX {
                 exit = Exit::UNEXPECTED;
                 break;
