@@ -2,11 +2,13 @@
 "use strict";
 
 // How long what a button breaks stays broken, unless it is healed before.
-const BROKEN_FOR = "10s";
+const BROKEN_SECONDS = 10;
+const BROKEN_FOR = `${BROKEN_SECONDS}s`;
 const STATES = {
   leads: "leader",
   follows: "follower",
   partitioned: "partitioned",
+  outnumbered: "no majority",
   down: "down",
   unresponsive: "no response",
   stopped: "stopped",
@@ -24,7 +26,17 @@ function place(index, count) {
   return count === 1 ? [230, 150] : [230 + 160 * Math.cos(angle), 184 + 118 * Math.sin(angle)];
 }
 
-function showCluster({ members, disturbed, partitioned }, words = STATES) {
+/** A member that is cut off may go on reporting its old role, and so may a healthy one whose peers are all cut off. */
+function stateOf(index, { members, partitioned, fault_spans }) {
+  const reported = members[index];
+  if (reported === "down" || !partitioned.includes(index)) return reported;
+  const isHit = (span) => span.until === null && span.kind !== "pause" && span.members.includes(`m${index + 1}`);
+  if (fault_spans.some(isHit)) return "partitioned";
+  return reported === "unresponsive" ? reported : "outnumbered";
+}
+
+function showCluster(picture, words = STATES) {
+  const { members, disturbed } = picture;
   const places = members.map((_, index) => place(index, members.length));
   const isDisturbed = (one, other) => disturbed.some(([from, to]) => from === one && to === other);
   const links = places.flatMap(([x1, y1], one) =>
@@ -34,9 +46,8 @@ function showCluster({ members, disturbed, partitioned }, words = STATES) {
       return [element("line", { x1, y1, x2, y2, class: isDisturbed(one, other) ? "disturbed" : "whole" })];
     }),
   );
-  const drawn = members.map((reported, index) => {
-    // A member that is cut off may go on reporting its old role.
-    const state = partitioned.includes(index) && reported !== "down" ? "partitioned" : reported;
+  const drawn = members.map((_, index) => {
+    const state = stateOf(index, picture);
     const [x, y] = places[index];
     const name = element("text", { x, y: y + 2 }, `m${index + 1}`);
     return element("g", { class: state }, element("circle", { cx: x, cy: y, r: 62 }), name, element("text", { x, y: y + 27, class: "state" }, words[state]));
@@ -59,12 +70,13 @@ function showButtons({ members, is_open }) {
       const target = `m${index + 1}`;
       const made = Object.entries(BUTTONS).map(([name, fault]) => {
         const button = element("button", { type: "button", id: `${name.toLowerCase().replace(" ", "-")}-${target}`, "aria-label": `${name} ${target}` }, name);
-        button.onclick = () => ask("faults", JSON.stringify(fault(target)));
+        onSingleClick(button, () => ask("faults", JSON.stringify(fault(target))));
         return button;
       });
       return [element("strong", {}, target), ...made];
     };
     buttons.replaceChildren(...members.flatMap(row));
+    byId("healing").textContent = `A fault from these buttons ends after ${BROKEN_SECONDS} seconds.`;
   }
   for (const button of document.querySelectorAll("#buttons button, #heal")) button.disabled = !is_open;
 }

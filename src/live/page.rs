@@ -14,10 +14,11 @@ use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::NoTarget;
 use ticketcd_history::quorum::QuorumRisk;
+use ticketcd_history::run_info::RunInfo;
 use ticketcd_judge::explain::Explain;
 use ticketcd_load::table::Workload;
-use ticketcd_report::Facts;
 use ticketcd_report::summary::verdict_word;
+use ticketcd_report::{Facts, PAGE, SaleChart};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, Intervention, Plan, Rejection};
@@ -58,11 +59,16 @@ pub struct Page {
 #[derive(Debug, Default)]
 struct PageState {
     title: String,
+    /// What is run, and on what.
     description: String,
+    /// The file that the report of the current run goes to. A page needs it when ticketcd no longer responds.
+    report_file: Option<String>,
     is_shop: bool,
     picture: Picture,
     /// The chart of the sale, as HTML.
     sale: Option<String>,
+    /// The ends of that chart's time axis.
+    sale_seconds: Option<[f64; 2]>,
     /// The same as numbers, from which a lesson draws a simpler chart.
     curves: Option<SaleCurves>,
     on_sale: Vec<OnSale>,
@@ -70,6 +76,8 @@ struct PageState {
     charged_twice: u64,
     /// How long each fault lasts, by its number.
     lasts: BTreeMap<u32, Duration>,
+    /// When each fault was last asked for on the page, by its settings.
+    by_hand: BTreeMap<String, Instant>,
     violation: Option<String>,
     /// How the run ended: a word, and a sentence.
     verdict: Option<[String; 2]>,
@@ -147,7 +155,6 @@ impl Page {
         let mut state = self.state.lock();
         *state = PageState {
             title,
-            description: printable::text(&scenario.description).into_owned(),
             is_shop: scenario.load.workload == Workload::Shop,
             viewers: std::mem::take(&mut state.viewers),
             ..PageState::default()
@@ -169,9 +176,21 @@ impl Page {
         self.state.lock().on_sale = OnSale::all_of(catalogue);
     }
 
-    pub(super) fn show_sale(&self, chart: Option<String>, curves: Option<SaleCurves>, charged_twice: u64) {
+    /// Shows what the run that has begun consists of, and where its report will be.
+    pub fn describe(&self, info: &RunInfo, directory: &Path) {
+        // The version of an existing cluster is not known until the run has connected to it.
+        let etcd = if info.etcd.version.is_empty() { String::new() } else { format!(" · etcd {}", info.etcd.version) };
+        let description = format!("{}{etcd} · seed {}", info.strategy, info.seed);
         let mut state = self.state.lock();
-        state.sale = chart;
+        state.description = printable::text(&description).into_owned();
+        state.report_file = Some(printable::text(&report_file(directory).display().to_string()).into_owned());
+    }
+
+    pub(super) fn show_sale(&self, chart: Option<&SaleChart>, curves: Option<SaleCurves>, charged_twice: u64) {
+        let html = chart.map(SaleChart::to_string);
+        let mut state = self.state.lock();
+        state.sale = html;
+        state.sale_seconds = chart.map(SaleChart::seconds);
         state.curves = curves;
         state.charged_twice = charged_twice;
     }
@@ -196,7 +215,7 @@ impl Page {
 
     /// Shows a class what a run has found, and how that came about. The text of the facts must be escaped.
     pub fn explain_run(&self, facts: Facts<'_>) {
-        let outcome = Outcome::of(facts);
+        let outcome = Outcome::of(facts, self.entrance.is_some());
         let race = Race::of(facts, self.entrance.as_ref().map(|entrance| &entrance.classroom));
         let mut state = self.state.lock();
         state.outcome = Some(outcome);
@@ -247,7 +266,9 @@ impl Page {
             "title": state.title,
             "description": state.description,
             "picture": state.picture,
+            "report_file": state.report_file,
             "sale": state.sale,
+            "sale_seconds": state.sale_seconds,
             "charged_twice": state.charged_twice,
             "violation": state.violation,
             // The same in a plain sentence. The name of the check comes before the colon.
@@ -286,7 +307,7 @@ impl Page {
         state.report.clone().filter(|directory| !directory.as_os_str().is_empty())
     }
 
-    /// Injects a fault now. It is JSON, in the form of `inject` in a scenario.
+    /// Injects a fault now, unless the same one is still in force. It is JSON, in the form of `inject` in a scenario.
     pub(super) async fn inject(&self, fault: &[u8]) -> Result<(), InterventionError> {
         let inject: Inject = serde_json::from_slice(fault)?;
         let controls = self.controls()?;
@@ -295,6 +316,28 @@ impl Page {
             Capability::StorageFaults => InterventionError::NoDisks,
             _ => missing.into(),
         })?;
+        let settings = serde_json::to_string(&inject)?;
+        if !self.claim(&settings, inject.lasts()) {
+            return Ok(());
+        }
+        let injected = self.send_fault(&controls, inject).await;
+        if injected.is_err() {
+            self.state.lock().by_hand.remove(&settings);
+        }
+        injected
+    }
+
+    /// Returns false if the same fault was asked for within the time that it lasts, as by a double click or from a second browser.
+    fn claim(&self, settings: &str, lasts: Duration) -> bool {
+        let mut state = self.state.lock();
+        let is_new = state.by_hand.get(settings).is_none_or(|asked| asked.elapsed() >= lasts);
+        if is_new {
+            state.by_hand.insert(settings.to_owned(), Instant::now());
+        }
+        is_new
+    }
+
+    async fn send_fault(&self, controls: &Controls, inject: Inject) -> Result<(), InterventionError> {
         let lasts = inject.lasts();
         let (response, responded) = oneshot::channel();
         controls.send(Intervention::Inject { inject, response })?;
@@ -309,12 +352,20 @@ impl Page {
 
     /// Heals every fault.
     pub(super) fn heal(&self) -> Result<(), InterventionError> {
-        self.controls()?.send(Intervention::Heal)
+        self.controls()?.send(Intervention::Heal)?;
+        self.state.lock().by_hand.clear();
+        Ok(())
     }
 
     fn controls(&self) -> Result<Controls, InterventionError> {
         self.state.lock().controls.clone().ok_or(InterventionError::NotBegun)
     }
+}
+
+/// The path is absolute, because whoever looks at the page doesn't know where ticketcd was started.
+pub(super) fn report_file(run_directory: &Path) -> PathBuf {
+    let file = run_directory.join(PAGE);
+    std::path::absolute(&file).unwrap_or(file)
 }
 
 fn shown(texts: [&str; 2]) -> [String; 2] {

@@ -23,7 +23,7 @@ use ticketcd_testbed::fault::Plan;
 use super::state::{MemberState, Orders, State};
 
 /// How many seconds of the load are drawn.
-const SECONDS_SHOWN: usize = 60;
+const SECONDS_SHOWN: usize = 600;
 /// How many of the latest news are shown.
 const NEWS_SHOWN: usize = 4;
 /// How many kinds of tickets are shown: the ones that are sold out first.

@@ -81,7 +81,7 @@ impl LiveSale {
         let sales = judge.and_then(Judge::sales);
         let chart = sales.as_ref().and_then(|sales| SaleChart::live(sales, &self.timeline, self.now));
         let curves = sales.as_ref().and_then(|sales| SaleCurves::new(sales, &self.timeline, self.now));
-        self.page.show_sale(chart.map(|chart| chart.to_string()), curves, self.double_charges.orders);
+        self.page.show_sale(chart.as_ref(), curves, self.double_charges.orders);
         self.drawn = Instant::now();
     }
 }

@@ -10,14 +10,14 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use ticketcd_history::run_file;
-use ticketcd_report::STYLE;
+use ticketcd_report::{PAGE, STYLE, served};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::connections::{LimitedListener, Peer};
 use super::lesson::Slides;
 use super::owner::check_owner;
-use super::page::{InterventionError, Page};
+use super::page::{InterventionError, Page, report_file};
 use super::students::Entrance;
 use crate::tasks::{blocking, boxed, spawn};
 
@@ -79,6 +79,7 @@ pub async fn open_for(address: Address, slides: Option<Slides>) -> std::io::Resu
         .route("/", get(move || asset("text/html; charset=utf-8", front_page)))
         .route("/page.js", get(|| asset(SCRIPT, include_str!("page.js"))))
         .route("/connection.js", get(|| asset(SCRIPT, include_str!("connection.js"))))
+        .route("/keeper.js", get(|| asset(SCRIPT, include_str!("keeper.js"))))
         .route("/cluster.js", get(|| asset(SCRIPT, include_str!("cluster.js"))))
         .route("/lesson.js", get(|| asset(SCRIPT, LESSON_SCRIPT)))
         .route("/page.css", get(|| asset(STYLE_SHEET, include_str!("page.css"))))
@@ -138,8 +139,9 @@ async fn figures(State(page): State<Page>) -> impl IntoResponse {
 /// this also removes the viewer.
 async fn report(State(page): State<Page>, uri: Uri) -> Response {
     let Some(directory) = page.report_for_leaving_viewer(query(&uri, "viewer")) else { return StatusCode::NOT_FOUND.into_response() };
-    match blocking(move || run_file::read(&directory, "report.html", REPORT_BYTES_MAX)).await {
-        Ok(Ok(content)) => ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], content).into_response(),
+    let file = report_file(&directory);
+    match blocking(move || run_file::read(&directory, PAGE, REPORT_BYTES_MAX)).await {
+        Ok(Ok(content)) => ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], served::with_location(&content, &file)).into_response(),
         _ => StatusCode::NOT_FOUND.into_response(),
     }
 }

@@ -55,6 +55,7 @@ pub(super) fn readers(
     if let Some(page) = &resources.page {
         let is_shop = plan.info.workload == WorkloadKind::Shop;
         readers.push(boxed(page.begin(plan.scenario, plan.faults, is_shop)));
+        page.describe(plan.info, plan.directory);
     }
     if let Some(classroom) = &resources.classroom {
         readers.push(classroom.reader(plan.info));

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::browser::{self, OpenPage};
 use crate::live::{Run, SIZE, keep};
-use crate::slides::{check_slide, go_on, is_slide, shows, step_through};
+use crate::slides::{check_slide, go_on, is_slide, reload_slide, shows, step_through, stumble_through};
 use crate::support::orders::reconciled_orders;
 use crate::support::{chromium, read_json, ticketcd};
 
@@ -204,7 +204,11 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     check_slide(&mut projector);
     keep(&mut projector, "class-second-round.png");
     go_on(&mut projector, "End the round");
-    projector.wait_for(&format!("{} && {}", has_text("title", "No ticket was oversold"), has_text("details", "1 order was refused")));
+    projector.wait_for(&format!(
+        "{} && {}",
+        has_text("title", "Every sold seat has one owner."),
+        has_text("details", "1 order was refused")
+    ));
     let slides = step_through(&mut projector, "end");
     assert!(slides.contains("for only one buyer") && !slides.contains("both of you") && !slides.contains("never at stake"), "{slides}");
     class.run.end(0);
@@ -218,6 +222,49 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     let exported = [names[0].to_owned(), format!("'{}", names[1])];
     assert_eq!(exported_owners(&directory.path().join("out/round-1")), [(5, exported.clone().into())].into());
     assert_eq!(exported_owners(&directory.path().join("out/round-2")), [(5, [exported[usize::from(won[1])].clone()].into())].into());
+}
+
+#[test]
+fn a_clumsy_teacher_and_a_late_student_still_get_through_the_lesson() {
+    let chromium = chromium();
+    let directory = tempfile::tempdir().unwrap();
+    let class = Class::begin(directory.path());
+    let phones = ["Maximiliane Wolf", "Konstantin Meyer"].map(|name| class.join(name).1);
+    let mut late = OpenPage::open(&chromium, &format!("http://{}{}", class.address, class.link), PHONE, false);
+    late.wait_for(&shows("up to 16 characters"));
+    late.evaluate("byId('name').value = 'Maximiliane Wolfsberge'; document.querySelector('form button').click()");
+    late.wait_for(&has_text("answer", "has 22 characters"));
+    check_phone(&mut late, "phone-long-name.png");
+
+    // The round ends while its only order is being paid for.
+    class.start_round(1);
+    assert_eq!([class.buy(&phones[0], 1), class.teacher("/round/end", "").0], [200, 204]);
+    let mut projector = OpenPage::open(&chromium, &class.run.url, SIZE, false);
+    class.run.watched_during(|| {
+        let slides = stumble_through(&mut projector, "round");
+        assert!(slides.contains("nobody got the same seat") && slides.contains("Try round 1 again"), "{slides}");
+        projector.double_click("next");
+        reload_slide(&mut projector);
+        projector.wait_for(&has_text("next", "Repeat round 1"));
+        projector.double_click("next");
+        projector.wait_for(&has_text("next", "End the round"));
+        assert_eq!(phones.each_ref().map(|phone| class.buy(phone, 5)), [200, 200]);
+        projector.wait_for(&has_text("hall", "sold twice"));
+        reload_slide(&mut projector);
+        projector.double_click("kill-leader");
+        projector.wait_for(&has_text("title", "A member is down"));
+        assert_eq!(projector.evaluate(&format!("{} && byId('refused').textContent === ''", has_text("hint", "Join at"))), true);
+        check_slide(&mut projector);
+        keep(&mut projector, "class-long-names.png");
+        // Ctrl-C ends the lesson, but not before the class has seen the result and the answer.
+        class.run.interrupt();
+        let slides = stumble_through(&mut projector, "end");
+        assert!(slides.contains("sold twice") && slides.contains("both of you"), "{slides}");
+    });
+    projector.double_click("next");
+    class.run.end(130);
+    late.wait_for(&shows("The lesson is over."));
+    assert_eq!(read_json(&directory.path().join("out/round-1-try-2/result.json"))["faults"].as_array().unwrap().len(), 1);
 }
 
 #[test]

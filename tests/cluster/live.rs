@@ -4,7 +4,9 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use crate::browser::OpenPage;
 use crate::support::{Running, Ticketcd, Until, chromium, read_json, ticketcd, ticketcd_binary};
@@ -14,6 +16,12 @@ pub const SIZE: (u32, u32) = (1280, 720);
 
 /// Set to a directory to keep pictures of the page.
 const PICTURES: &str = "TICKETCD_TEST_PICTURES";
+
+/// How many different time axes the dashboard has, by their edges and their labels.
+const TIME_AXES: &str = "new Set([...document.querySelectorAll('main .axis')].map((axis) => {
+    const { left, right } = axis.getBoundingClientRect();
+    return `${Math.round(left)} ${Math.round(right)} ${axis.innerHTML}`;
+})).size";
 
 /// A run with a page.
 pub struct Run {
@@ -73,6 +81,22 @@ impl Run {
         (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
     }
 
+    /// Keeps a second viewer on the page. On a busy machine, a reload can take so long that a lesson would think the teacher had left.
+    pub fn watched_during<T>(&self, work: impl FnOnce() -> T) -> T {
+        let query = format!("viewer=second&{}", self.url.split_once('?').unwrap_or_default().1);
+        let (working, is_done) = mpsc::channel::<()>();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                while is_done.recv_timeout(Duration::from_millis(200)) == Err(RecvTimeoutError::Timeout) {
+                    self.request(&format!("GET /picture?{query}"), None);
+                }
+                self.request(&format!("GET /report.html?{query}"), None);
+            });
+            let _working = working;
+            work()
+        })
+    }
+
     /// Ends the load, as Ctrl-C does.
     pub fn interrupt(&self) {
         assert!(Command::new("kill").args(["-INT", &self.process.id().to_string()]).status().unwrap().success());
@@ -116,27 +140,31 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
     let leader = "[...document.querySelectorAll('#cluster g')].findIndex((member) => member.classList.contains('leads'))";
     page.wait_for(&format!("{leader} >= 0"));
     let killed = page.evaluate(leader).as_u64().unwrap();
-    let button = format!("document.getElementById('kill-m{}')", killed + 1);
-    page.wait_for(&format!("!{button}.disabled"));
-    page.evaluate(&format!("{button}.click()"));
+    page.double_click(&format!("kill-m{}", killed + 1));
     page.wait_for("document.querySelector('#cluster .down') !== null");
     page.wait_for("document.querySelector('#sale .fault')?.textContent.includes('kill') === true");
+    assert_eq!(page.evaluate("byId('refused').textContent"), "");
+    assert_eq!(page.evaluate(TIME_AXES), 1, "the sale and the load have the same time axis");
     keep(&mut page, "leader-killed.png");
     page.wait_for(&format!("{leader} >= 0 && {leader} !== {killed}"));
     // The fault also ends by itself, so only the request shows that the button works.
-    page.evaluate("performance.clearResourceTimings(); document.getElementById('heal').click()");
+    page.reload();
+    page.evaluate("performance.clearResourceTimings()");
+    page.double_click("heal");
     page.wait_for("performance.getEntriesByType('resource').some(({ name }) => name.includes('/heal?'))");
     page.wait_for("document.querySelector('#cluster .down') === null");
     keep(&mut page, "healed.png");
-    page.evaluate(&format!("document.getElementById('cut-off-m{}').click()", killed + 1));
+    // Two separate clicks, as from two browsers, are one fault too.
+    page.evaluate(&format!("for (const _ of [1, 2]) document.getElementById('cut-off-m{}').click()", killed + 1));
     page.wait_for(&format!("document.querySelectorAll('#cluster g')[{killed}].textContent.endsWith('partitioned')"));
     assert_eq!(page.evaluate("document.querySelectorAll('#cluster .partitioned').length"), 1, "the others still have a quorum");
     assert_eq!(page.evaluate("document.querySelector('#load .rate') !== null"), true, "the chart has a scale");
     keep(&mut page, "partitioned.png");
-    page.evaluate(&format!("document.getElementById('cut-off-m{}').click()", (killed + 1) % 3 + 1));
+    page.double_click(&format!("cut-off-m{}", (killed + 1) % 3 + 1));
     // Without a majority, the counter must stand still for two seconds.
     page.evaluate(&format!("var last, since; setInterval(() => {{ if ({sold} !== last) [last, since] = [{sold}, Date.now()]; }}, 50)"));
-    page.wait_for("Date.now() - since > 2000 && document.querySelectorAll('#cluster .partitioned').length === 3");
+    let members = |state: &str| format!("document.querySelectorAll('#cluster .{state}').length");
+    page.wait_for(&format!("Date.now() - since > 2000 && {} === 2 && {} === 1", members("partitioned"), members("outnumbered")));
     keep(&mut page, "no-majority.png");
     let stopped_at = page.evaluate(sold).as_f64().unwrap();
     page.evaluate("document.getElementById('heal').click()");
@@ -145,12 +173,38 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
     // The report takes the place of the page, and stays when the program has ended.
     page.wait_for("document.querySelector('.verdict strong') !== null && document.getElementById('throughput') !== null");
     let log = run.end(130);
-    assert!(page.evaluate("document.body.innerText").as_str().unwrap().contains("kill"), "the fault is part of the report");
+    page.reload();
+    let report = page.evaluate("document.body.innerText");
+    for part in [format!("kill leader m{}", killed + 1), format!("saved as {}", out.join("report.html").display())] {
+        assert!(report.as_str().unwrap().contains(&part), "no {part:?} in {report}");
+    }
     let result = read_json(&out.join("result.json"));
     assert_eq!(result["faults"].as_array().unwrap().len(), 3, "{:#}", result["faults"]);
     assert!(result["write_without_majority"].is_null(), "{}", result["reasons"]);
     let verdict = page.evaluate("document.querySelector('.verdict strong').textContent");
     assert_eq!(verdict.as_str().unwrap(), result["verdict"].as_str().unwrap().replace('_', " "), "{log}");
+}
+
+#[test]
+fn a_refusal_goes_away_and_a_viewer_who_was_offline_learns_where_the_report_is() {
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("run");
+    let run = Run::start_until(Until::Stopped, &["run", "kv", "--clients", "2", "--set", "fault=[]"], &out, None);
+    let mut page = OpenPage::open(&chromium(), &run.url, SIZE, false);
+    page.double_click("pause-m1");
+    page.wait_for("document.querySelector('#load .band') !== null");
+    keep(&mut page, "benchmark.png");
+    page.evaluate("new MutationObserver(() => window.said ||= byId('refused').textContent).observe(byId('refused'), { childList: true })");
+    page.evaluate("ask('faults', JSON.stringify(BUTTONS.Kill('m7')))");
+    page.wait_for("window.said?.startsWith('Not done') === true");
+    page.double_click("heal");
+    page.wait_for("byId('refused').textContent === ''");
+    page.evaluate("window.fetch = () => Promise.reject(new Error('offline'))");
+    page.wait_for(&format!("byId('lost').checkVisibility() && byId('lost').textContent.includes({:?})", out.join("report.html")));
+    keep(&mut page, "offline.png");
+    run.interrupt();
+    run.end(130);
+    assert_eq!(read_json(&out.join("result.json"))["faults"].as_array().unwrap().len(), 1);
 }
 
 #[test]

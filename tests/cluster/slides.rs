@@ -63,6 +63,31 @@ pub fn step_through(page: &mut OpenPage, last: &str) -> String {
     panic!("no slide `{last}` in: {text}");
 }
 
+/// Reloads the page, which must then show the same slide.
+pub fn reload_slide(page: &mut OpenPage) {
+    let place = "`${document.body?.dataset.slide} ${window.history.state?.position}`";
+    let before = page.evaluate(place);
+    page.reload();
+    page.wait_for("document.body.dataset.slide !== undefined");
+    assert_eq!(page.evaluate(place), before);
+}
+
+/// Like `step_through`, but it reloads each slide and double-clicks the button. It stops before the last slide.
+pub fn stumble_through(page: &mut OpenPage, last: &str) -> String {
+    page.wait_for(&format!("{} && slides.at(-1).name === '{last}'", is_slide("outcome")));
+    let mut text = String::new();
+    let before_last = page.evaluate("slides.length").as_u64().unwrap() - 1;
+    for position in 0..before_last {
+        if position > 0 {
+            page.double_click("next");
+        }
+        reload_slide(page);
+        assert_eq!(page.evaluate("position"), position);
+        text.push_str(&check_slide(page));
+    }
+    text
+}
+
 fn open(arguments: &[&str], directory: &Path) -> (Run, OpenPage) {
     // The browser comes first: without a terminal, the lesson would start by itself if it took long to open the page.
     let mut page = OpenPage::open(&chromium(), "about:blank", PROJECTOR, false);
@@ -142,20 +167,32 @@ fn a_longer_lesson_still_oversells_has_fault_buttons_and_ends_on_the_page() {
     let directory = tempfile::tempdir().unwrap();
     let (run, mut page) = open(&["oversell", "--duration", "5m"], directory.path());
     assert_eq!(run.request("POST /round/start", None).0, 403, "a foreign page cannot start a lesson");
-    go_on(&mut page, "Start the sale");
+    reload_slide(&mut page);
+    page.double_click("next");
     page.wait_for("document.querySelector('#title.violation') !== null && document.querySelector('#chart.oversold') !== null");
     let alarm = page.evaluate("byId('title').textContent");
     assert!(!alarm.as_str().unwrap().contains(|letter: char| letter.is_ascii_digit() || letter == ':'), "{alarm}");
     page.wait_for("document.getElementById('kill-m1')?.checkVisibility() === true");
+    reload_slide(&mut page);
     check_slide(&mut page);
-    go_on(&mut page, "End the sale");
-    page.wait_for(&format!("{} && slides.at(-1).name === 'end'", is_slide("outcome")));
-    // The lesson waits for the teacher, so the slides survive a reload.
-    page.evaluate("window.isOld = true; location.reload()");
-    page.wait_for("!window.isOld");
-    let text = step_through(&mut page, "end");
+    page.double_click("next");
+    let text = run.watched_during(|| {
+        let text = stumble_through(&mut page, "end");
+        let position = page.evaluate("position").as_u64().unwrap();
+        page.double_click("back");
+        assert_eq!(page.evaluate("position"), position - 1);
+        page.double_click("next");
+        text
+    });
+    page.double_click("next");
     assert!(["believes that the stock is", "should be", "more than exist"].iter().all(|point| text.contains(point)), "{text}");
     run.end(0);
+    // ticketcd has exited, so this reload shows the browser's copy.
+    page.wait_for("location.pathname.includes('/kept/')");
+    reload_slide(&mut page);
+    page.wait_for(&["The lesson is over.", "Open the report", "run/report.html"].map(shows).iter().join(" && "));
+    check_slide(&mut page);
+    keep(&mut page, "lesson-end.png");
 }
 
 #[test]
@@ -177,9 +214,19 @@ fn a_sale_that_is_ended_before_its_faults_does_not_prove_the_answer() {
     std::fs::write(&file, quorum).unwrap();
     let (run, mut page) = open(&[file.to_str().unwrap(), "--duration", "5m"], directory.path());
     go_on(&mut page, "Start the sale");
-    page.wait_for("document.querySelector('#chart polyline') !== null");
+    page.wait_for(&format!("document.querySelector('#chart polyline') !== null && {}", shows("own fault is still to come")));
+    // Each fault has a label of its own, or both would seem to have come together.
+    page.double_click("cut-off-m3");
+    page.wait_for("state.curves.until > state.fault_spans[0]?.from + TOGETHER_SECONDS");
+    page.evaluate("ask('heal')");
+    page.wait_for("state.fault_spans[0].until !== null");
+    page.double_click("pause-m1");
+    page.wait_for(&["1 m3 cut off", "2 m1 paused"].map(shows).iter().join(" && "));
+    check_slide(&mut page);
+    keep(&mut page, "lesson-two-faults.png");
     go_on(&mut page, "End the sale");
-    page.wait_for(&shows("stopped early"));
+    let text = step_through(&mut page, "end");
+    assert!(["stopped early", "majority of the members"].iter().all(|point| text.contains(point)), "{text}");
     run.end(130);
 }
 

@@ -2,8 +2,8 @@
 
 // A seat has room for this many names.
 const NAMES_MAX = 2;
-// A name with more characters is set smaller, so that it fits its seat.
-const NAME_LENGTH_MAX = 9.5;
+// A name with more characters is set a little smaller, and may take two lines.
+const NAME_LENGTH_MAX = 10;
 
 const linkOf = ({ link }) => link.replace("http://", "");
 
@@ -58,6 +58,6 @@ function seatInHall(names, number, refusals) {
   const refused = refusals ? ` (${refusals} refused)` : "";
   const note = element("span", { class: "note-on-seat" }, state === "twice" ? ` (${timesSold(names)})` : refused);
   const fitting = names.length > NAMES_MAX ? [...names.slice(0, NAMES_MAX - 1), `+ ${names.length - NAMES_MAX + 1} others`] : names;
-  const shown = fitting.map((name) => element("bdi", { style: `font-size: ${Math.min(1, NAME_LENGTH_MAX / name.length)}em` }, name));
+  const shown = fitting.map((name) => element("bdi", { class: name.length > NAME_LENGTH_MAX ? "long" : "" }, name));
   return element("li", { class: state, title: names.join(", ") }, element("span", {}, `${number}`, note), ...shown);
 }

@@ -1,5 +1,6 @@
 //! What the run of a lesson has shown, in a few sentences for the projector.
 
+use itertools::Itertools as _;
 use serde::Serialize;
 use ticketcd_judge::etcd::protocol::walkthrough::Subject;
 use ticketcd_report::conclusion::Culprit;
@@ -7,6 +8,9 @@ use ticketcd_report::numbers::{milliseconds, seconds};
 use ticketcd_report::{Facts, RunVerdict};
 
 use super::Race;
+
+/// What a pass means to a class that has bought the seats.
+const ONE_OWNER: &str = "Every sold seat has one owner.";
 
 #[derive(Debug, Serialize)]
 pub(in crate::live) struct Outcome {
@@ -18,10 +22,14 @@ pub(in crate::live) struct Outcome {
 }
 
 impl Outcome {
-    pub(in crate::live) fn of(facts: Facts<'_>) -> Self {
+    pub(in crate::live) fn of(facts: Facts<'_>, has_class: bool) -> Self {
         let verdict = facts.judgement().verdict;
         let observation = if verdict == RunVerdict::Pass { observation(facts) } else { None };
-        let text = observation.unwrap_or_else(|| verdict_in_words(facts));
+        let text = if has_class && verdict == RunVerdict::Pass {
+            [ONE_OWNER.to_owned()].into_iter().chain(observation).join(" ")
+        } else {
+            observation.unwrap_or_else(|| verdict_in_words(facts))
+        };
         Self { verdict, text, has_chart: facts.has_one_curve_of_sales() && !follows_purchase(facts) }
     }
 }

@@ -12,6 +12,11 @@ const PAUSE_SECONDS_MIN = 2;
 const STOCK_DRAWN_SHARE = 0.25;
 // The room above the highest line, for its label.
 const HEADROOM = 1.18;
+// Faults that begin within this time of each other share a label.
+const TOGETHER_SECONDS = 1;
+// Only this many of the latest faults have a label, and their numbers keep this distance, in percent of the chart.
+const LABELS_MAX = 4;
+const MARK_WIDTH = 8;
 
 const counted = (number, one, many) => `${number.toLocaleString("en")} ${number === 1 ? one : many}`;
 const listed = (names) => new Intl.ListFormat("en").format(names);
@@ -40,7 +45,8 @@ function newsOf(state) {
   if (!is_open) return { title: "The sale is over, and every order is being checked…" };
   if (charged_twice > 0) return { title: `${counted(charged_twice, "order has", "orders have")} been carried out more than once.`, tone: "violation" };
   if (curves?.worst) return { title: `The shop has sold more tickets${isOversellHidden(curves) ? " of one type" : ""} than exist.`, tone: "violation" };
-  if (alarm) return { title: alarm, tone: "violation" };
+  // The chart is drawn less often than the checks run, and an alarm would make no sense above a sale that has not begun.
+  if (alarm && !(curves && soldBy(curves.shop) === 0)) return { title: alarm, tone: "violation" };
   const trouble = troubleOf(state);
   const { connected, needed } = majorityOf(state);
   if (trouble && connected < needed) {
@@ -84,6 +90,25 @@ function legendOf(spans) {
   return kinds.map(inWords).join("; ");
 }
 
+/** The legend of the faults. If they differ, it is numbered, and `marks` has those numbers above their bands. */
+function labelsOf(spans, x) {
+  const groups = [];
+  for (const span of spans.toSorted((one, other) => one.from - other.from)) {
+    if (groups.length > 0 && span.from - groups.at(-1)[0].from < TOGETHER_SECONDS) groups.at(-1).push(span);
+    else groups.push([span]);
+  }
+  const texts = [...new Set(groups.map(legendOf))];
+  if (texts.length <= 1) return { legend: texts.map((text) => element("span", { class: "faults" }, text)), marks: [] };
+  const latest = groups.map((group, index) => ({ group, number: `${index + 1}` })).slice(-LABELS_MAX);
+  let left = -MARK_WIDTH;
+  const marks = latest.map(({ group, number }, index) => {
+    left = Math.min(Math.max(x(group[0].from), left + MARK_WIDTH), 100 - MARK_WIDTH * (latest.length - index));
+    return element("b", { style: `left: ${left}%` }, number);
+  });
+  const entries = latest.map(({ group, number }) => element("span", {}, element("b", {}, number), ` ${legendOf(group)}`));
+  return { legend: [element("span", { class: "numbered" }, ...entries)], marks: [element("div", { class: "marks" }, ...marks)] };
+}
+
 /** The whole shop, unless its unsold tickets would hide in the end that one type was oversold. */
 function drawSale({ curves, fault_spans, outcome }, isRunning) {
   const isOfOneType = !isRunning && isOversellHidden(curves);
@@ -114,7 +139,7 @@ function drawSale({ curves, fault_spans, outcome }, isRunning) {
   const total = element("span", {}, element("b", {}, sold.toLocaleString("en")), ` ${what}`);
   // Until the outcome is known, the last sales may be missing.
   total.style.visibility = isRunning || outcome ? "" : "hidden";
-  const legend = spans.length > 0 ? [element("span", { class: "faults" }, legendOf(spans))] : [];
+  const { legend, marks } = labelsOf(spans, x);
   byId("chart").className = sold > stock ? "oversold" : "";
-  byId("chart").replaceChildren(element("figcaption", {}, total, ...legend), element("div", { class: "canvas" }, drawing, ...supply), element("div", { class: "times" }, ...times));
+  byId("chart").replaceChildren(element("figcaption", {}, total, ...legend), ...marks, element("div", { class: "canvas" }, drawing, ...supply), element("div", { class: "times" }, ...times));
 }

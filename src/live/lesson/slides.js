@@ -13,10 +13,14 @@ const KEYS = { ArrowLeft: goBack, PageUp: goBack, ArrowRight: goOn, PageDown: go
 // What ticketcd has said last, the slides that follow from it, and the position of the one on display.
 let state = null;
 let slides = [];
-let position = 0;
+let position = history.state?.position ?? 0;
 // The position starts again at the first slide when this changes.
-let chapter = null;
+let chapter = history.state?.chapter ?? null;
+let isEnded = history.state?.isEnded ?? false;
 let connectionError = "";
+// What this page consists of, for the copy that a reload shows after ticketcd has exited.
+const FILES = ["", "style.css", "cluster.css", "lesson.css", "connection.js", "cluster.js", "lesson.js"];
+const ownFiles = Promise.all(FILES.map(async (path) => [path, await download(path)])).catch(() => null);
 
 /** The question's last sentence, and the sentences that lead up to it. */
 function splitQuestion(question) {
@@ -41,7 +45,9 @@ function roundSlide({ number, introduction }) {
 }
 
 function nextRoundSlide({ next, round }) {
-  return { ...roundSlide(next), next: `${next.number === round?.number ? "Repeat" : "Start"} round ${next.number}`, action: "round/start" };
+  const isRepeat = next.number === round?.number;
+  const invitation = round && (isRepeat ? `Try round ${next.number} again` : `On to round ${next.number}`);
+  return { ...roundSlide(next), invitation, next: `${isRepeat ? "Repeat" : "Start"} round ${next.number}`, action: "round/start" };
 }
 
 function saleSlide() {
@@ -49,7 +55,8 @@ function saleSlide() {
   const slide = { name: "sale", part: PARTS.sale, action: "round/end" };
   if (!classroom) {
     const next = lesson.is_open_ended && lesson.stage === "started" && is_open ? "End the sale" : "";
-    return { ...slide, ...newsOf(state), sections: ["experiment"], show: () => showExperiment(state, is_open), next };
+    const hint = next && state.faults.some(({ in_force }) => !in_force) ? "The lesson's own fault is still to come." : "";
+    return { ...slide, ...newsOf(state), sections: ["experiment"], show: () => showExperiment(state, is_open), next, hint };
   }
   const isOpen = classroom.room.stage === "open";
   const controls = isOpen ? { next: "End the round", hint: `Join at ${linkOf(classroom)}` } : {};
@@ -108,7 +115,8 @@ function explanationSlides() {
 
 function endSlide() {
   const details = state.classroom?.room.remark || state.lesson.remark || "Thank you for taking part!";
-  return { name: "end", title: "The lesson is over.", details, sections: byId("report").href ? ["report-link"] : [], invitation: "End the lesson" };
+  const show = () => setText("report-file", state.report_file && `The report is saved as ${state.report_file}`);
+  return { name: "end", title: "The lesson is over.", details, sections: state.report_file ? ["report-link"] : [], show, invitation: "End the lesson" };
 }
 
 /** The slides that the teacher can step through now, and a name for them. */
@@ -119,7 +127,7 @@ function currentChapter() {
   const isConcluded = ["concluded", "ended"].includes(lesson.stage);
   if (room?.stage === "starting" && !isConcluded) return starting(roundSlide(room.round));
   if (outcome || isConcluded) {
-    const ending = isConcluded ? [endSlide()] : room?.next ? [{ ...nextRoundSlide(room), invitation: `On to round ${room.next.number}` }] : [];
+    const ending = isConcluded ? [endSlide()] : room?.next ? [nextRoundSlide(room)] : [];
     return { name: "outcome", slides: [...(outcome ? [outcomeSlide()] : []), ...raceSlides(), ...explanationSlides(), ...ending] };
   }
   if (room ? room.round : state.has_load_begun) return { name: "sale", slides: [saleSlide()] };
@@ -130,17 +138,20 @@ function currentChapter() {
 
 /** Takes in what ticketcd has said. */
 function receive(news) {
-  const wasEnded = state?.lesson.stage === "ended";
   state = news;
+  dropStaleRefusal(state);
   const current = currentChapter();
   slides = current.slides;
-  if (current.name !== chapter) {
-    chapter = current.name;
+  // Every round has the same chapters, but a report of its own.
+  const name = `${current.name} ${state.report_file}`;
+  if (name !== chapter) {
+    chapter = name;
     position = 0;
     // What went wrong with a button no longer matters once the lesson has moved on.
-    byId("refused").textContent = "";
+    showRefusal("");
   }
-  const hasJustEnded = state.lesson.stage === "ended" && !wasEnded;
+  const hasJustEnded = state.lesson.stage === "ended" && !isEnded;
+  isEnded = state.lesson.stage === "ended";
   position = hasJustEnded ? slides.length - 1 : Math.min(position, slides.length - 1);
   showSlide();
 }
@@ -155,6 +166,9 @@ function showSlide() {
   const slide = slides[position];
   const following = slides[position + 1];
   const sections = slide.sections ?? [];
+  const place = { chapter, position, isEnded };
+  // Safari limits how often a page may change its history entry.
+  if (Object.entries(place).some(([key, value]) => history.state?.[key] !== value)) remember(place);
   document.body.dataset.slide = slide.name;
   document.body.classList.toggle("in-class", Boolean(state.classroom));
   document.body.classList.toggle("text-only", sections.length === 0 && slide.name !== "end");
@@ -187,7 +201,7 @@ function goOn() {
     showSlide();
     reportEnd();
   } else if (slides[position]?.next) {
-    ask(slides[position].action);
+    ask(slides[position].action, undefined, { mayBeDone: true });
   }
 }
 
@@ -203,44 +217,57 @@ function goBack() {
   showSlide();
 }
 
-/** ticketcd exits when the lesson ends, so the page keeps the report for those who want to see more. */
+/** Moves the page to a copy in the browser, so that a reload needs no ticketcd. */
+async function keepSlides(report) {
+  const files = await ownFiles;
+  if (!files) return;
+  const picture = Response.json({ ...state, is_over: true });
+  const address = await keep({ ...Object.fromEntries(files), picture, ...(report && { "report.html": report }) });
+  if (address) remember({}, address);
+}
+
+/** ticketcd exits once it has handed over the report, so the page keeps it for those who want to see more. */
 async function keepReport() {
-  const response = await fetch(at("report.html"));
-  if (!response.ok) return;
-  byId("report").href = URL.createObjectURL(await response.blob());
-  receive(state);
+  await Promise.all([ownFiles, hasKeeper]);
+  // Without the report, the page lacks only its link.
+  const report = await download("report.html").catch(() => null);
+  await keepSlides(report);
+  if (!report) return;
+  byId("report").href = URL.createObjectURL(await report.blob());
+  byId("report").hidden = false;
+  showSlide();
 }
 
 async function update() {
-  const { ok, text } = await request("picture");
-  if (!ok) throw new Error(text);
-  const { picture, ...rest } = JSON.parse(text);
+  const news = await fetchState();
   connectionError = "";
-  receive({ ...picture, ...rest });
+  receive(news);
   reportEnd();
-  // Without the report, the page lacks only its link.
-  if (state.is_over) return keepReport().catch(() => {});
+  if (state.is_over) return keepReport();
   if (state.classroom) await fetchQrCode();
   setTimeout(refresh, INTERVAL);
 }
 
 /** The slides stay as they are while ticketcd doesn't respond, and go on when it does again. */
 function refresh() {
-  update().catch((error) => {
-    if (state?.lesson.stage === "ended") return;
+  update().catch(async (error) => {
     // The slides after the last sale don't need ticketcd, which exits if a browser has put this page to sleep.
-    if (state?.lesson.stage !== "concluded") {
-      connectionError = `There is no connection to ticketcd: ${error.message}`;
+    if (["concluded", "ended"].includes(state?.lesson.stage)) {
+      if (!location.pathname.includes("/kept/")) await keepSlides(null);
+      if (isEnded) return;
+    } else {
+      connectionError = lostConnectionText(error, state?.report_file);
       byId("hint").textContent = connectionError;
     }
     setTimeout(refresh, RETRY);
   });
 }
 
-byId("next").onclick = goOn;
-byId("back").onclick = goBack;
-byId("heal").onclick = () => ask("heal");
-byId("kill-leader").onclick = () => ask("faults", JSON.stringify(BUTTONS.Kill("leader")));
+onSingleClick(byId("next"), goOn);
+onSingleClick(byId("back"), goBack);
+onSingleClick(byId("heal"), () => ask("heal"));
+onSingleClick(byId("kill-leader"), () => ask("faults", JSON.stringify(BUTTONS.Kill("leader"))));
+byId("kill-leader").textContent = `Kill the leader for ${BROKEN_SECONDS} s`;
 addEventListener("resize", fitSlide);
 addEventListener("keydown", (event) => {
   // A key that is held down would run through the slides, and start a sale.
