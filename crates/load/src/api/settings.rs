@@ -150,7 +150,10 @@ impl WorkloadSettings for ApiSettings {
                     .adding_at_most(f64::from(plan.clients) * LEASED_KEYS_PER_CLIENT),
                 key_bytes: KEY_BYTES,
             },
-            leases: Leases { expiring: Amount::growing(0.0, fraction(self.lease) * ABANDONING_SHARE), ..Leases::held(plan.clients * (3 + u32::from(self.sessions))) },
+            leases: Leases {
+                expiring: Amount::growing(0.0, fraction(self.lease) * ABANDONING_SHARE),
+                ..Leases::held(plan.clients * (3 + u32::from(self.sessions)))
+            },
             watches: self.watches().map_or(0, |watches| watches.open_max),
             read_bytes: large_bytes,
             blocked: Blocked::None,

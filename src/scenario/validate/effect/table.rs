@@ -104,7 +104,7 @@ pub(super) static ROWS: &[Row] = &[
     read_by(CONNECTED, &[
         "load.workload.api.put", "load.workload.api.range", "load.workload.api.txn", "load.workload.api.delete", "load.workload.api.lease",
         "load.workload.api.watch", "load.workload.api.invalid", "load.workload.api.keys", "load.workload.api.large_value_size",
-        "load.workload.api.negative_revisions",
+        "load.workload.api.negative_revisions", "load.workload.api.sessions",
     ]),
     read_if(CONNECTED, &needs::OWN_COMPACTION, &["load.workload.api.compact_recreated_keys"]),
 
