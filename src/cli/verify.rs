@@ -80,7 +80,7 @@ pub(super) struct Args {
     backend: BackendFlags,
     /// Time limit, at least 2m30s [default: run the suite once]
     ///
-    /// The runs that find the most bugs come first, and runs that don't fit are skipped. Each extra five minutes adds a pass with a new
+    /// The first runs touch every area of etcd, and runs that don't fit are skipped. Each extra five minutes adds a pass with a new
     /// seed, as far as the time allows. That covers more configurations and crash points.
     #[arg(long, value_name = "TIME")]
     budget: Option<Span>,
