@@ -205,8 +205,12 @@ impl FateTable {
 
     /// How many waited longer than the bound, whatever their outcome.
     pub(crate) fn over_bound(&self) -> Figure {
-        let ranges = self.rows.iter().filter_map(|row| row.waits.as_ref()).map(|waits| waits.over_bound.range());
-        let [least, most] = ranges.fold([0.0; 2], |sum, range| [sum[0] + range[0], sum[1] + range[1]]);
+        let range = |row: &FateRow| {
+            let [least, most] = row.waits.as_ref()?.over_bound.range();
+            // Those who gave up or failed within the bound might have waited beyond it for a response.
+            Some([least, if matches!(row.fate, Fate::GaveUp | Fate::Failed) { row.count as f64 } else { most }])
+        };
+        let [least, most] = self.rows.iter().filter_map(range).fold([0.0; 2], |sum, range| [sum[0] + range[0], sum[1] + range[1]]);
         Figure::exact(least, Unit::Count).up_to(most, Unfinished::Waits)
     }
 
@@ -221,12 +225,9 @@ impl FateTable {
             figure.up_to(most, Unfinished::Waits).based_on(self.total())
         };
         let of_crowd = |figure: &Option<Figure>| figure.clone().ok_or(NotMeasured::OtherDemand(self.of));
-        // Those who gave up or failed within the bound might have waited beyond it for a response.
-        let ended_early = |row: &FateRow| row.count - row.waits.as_ref().map_or(0, |waits| waits.over_bound.range()[1] as u64);
-        let unanswered: u64 = [Fate::GaveUp, Fate::Failed].into_iter().filter_map(|fate| self.row(fate)).map(ended_early).sum();
         let percentile = |figure: Figure, at_most_ms: Option<f64>| figure.up_to(at_most_ms.unwrap_or(f64::INFINITY), Unfinished::Waits);
         Ok(match metric {
-            FateMetric::WaitedOverBound(_) => widened(self.over_bound(), never_arrived + unanswered),
+            FateMetric::WaitedOverBound(_) => widened(self.over_bound(), never_arrived),
             FateMetric::Overtaken => widened(of_crowd(&self.overtaken)?, without_outcome),
             FateMetric::ChargedAfterLeaving => widened(of_crowd(&self.charged_after_leaving)?, without_outcome),
             FateMetric::Cell(_, fate, column) => {
@@ -275,5 +276,14 @@ mod tests {
             assert_eq!(range(demand, FateColumn::P50, &sale(lost)), [10.0, 10.0]);
             assert_eq!(range_of(FateMetric::WaitedOverBound(demand), &[(6, Fate::GotTickets, 2_000), (8, lost, 10)]), [6.0, 14.0]);
         }
+    }
+
+    #[test]
+    fn fans_who_left_at_the_bound_may_have_waited_beyond_it() {
+        let mut tally = WaitTally::new(Duration::from_secs(10));
+        for (fate, microseconds) in [(Fate::GotTickets, 5_000_000), (Fate::GaveUp, 10_000_000), (Fate::GaveUp, 10_000_000)] {
+            tally.add(Wait { fate, microseconds, is_lower_bound: false });
+        }
+        assert_eq!(tally.into_table(Demand::Fans, 0).over_bound().range(), [0.0, 2.0]);
     }
 }
