@@ -112,7 +112,8 @@ impl Consequences<'_> {
             log.late_from.map(|revision| (revision, Cause::SkippedRevision { revision })),
         ];
         for (from, cause) in causes.into_iter().flatten() {
-            let others = findings.iter_mut().filter(|finding| self.basis_of(finding) != Some(Basis::Deliveries));
+            // A broken rule of Raft or the WAL can make the members' data differ, but never follows from that.
+            let others = findings.iter_mut().filter(|finding| !matches!(self.basis_of(finding), Some(Basis::Deliveries | Basis::Protocol)));
             others.for_each(|finding| blame_from_revision(finding, from, &cause));
         }
         self.blame_invented_revision(findings);

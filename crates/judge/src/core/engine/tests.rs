@@ -462,3 +462,32 @@ fn joining_the_groups_of_many_processors_changes_no_finding() {
     record.events.iter().for_each(|event| judge.observe(event));
     assert_eq!(judge.finish(None).findings, judge_with(&record, standard_checks(&record.info)).findings);
 }
+
+#[test]
+fn a_broken_rule_of_raft_is_no_consequence_of_a_divergence() {
+    use crate::core::anomalies::{Anomalies, evidence};
+    use crate::core::anomaly_kind::AnomalyKind;
+
+    static BROKEN: AnomalyKind = AnomalyKind::new("broken", "");
+    static CHECK: CheckInfo = CheckInfo { basis: Basis::Protocol, kinds: &[&BROKEN], ..test_check("rule") };
+    struct Rule;
+    impl Check for Rule {
+        fn info(&self) -> &'static CheckInfo {
+            &CHECK
+        }
+        fn observe(&mut self, _observation: &Observation<'_>) {}
+        fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
+            let mut anomalies = Anomalies::default();
+            anomalies.add(&BROKEN, 0, crate::core::verdict::Anomaly::of_member(MemberIndex(0), Vec::new()));
+            anomalies.into_finding(&CHECK, evidence([("messages", 1)]), None)
+        }
+    }
+    let mut record = valid();
+    let revision = judge(&record).last_revision;
+    record.edit_delivery(MemberIndex(0), revision, |event| event.kv.version += 1);
+    let mut checks = online_checks(&record.info);
+    checks.push(Box::new(Rule));
+    let judgement = judge_with(&record, checks);
+    assert_eq!(kinds(finding(&judgement, "divergence")), ["members_disagree"]);
+    assert_eq!(finding(&judgement, "rule").anomalies[0].consequence_of, None);
+}
