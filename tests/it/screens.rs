@@ -274,7 +274,7 @@ fn summary_of_an_interrupted_run() {
         kind: "kill".into(),
         target: "leader".to_owned(),
         name: "kill leader".to_owned(),
-        trouble: Some("the run was interrupted before the fault could begin".to_owned()),
+        trouble: Some("the run was stopped before the fault could begin".to_owned()),
         ..FaultResult::default()
     };
     let faults = vec![run.faults[0].clone(), fault];

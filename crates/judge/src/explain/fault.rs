@@ -361,7 +361,7 @@ impl Explain for FaultEffect {
 impl Explain for NotInjected {
     fn in_words(&self) -> String {
         match self {
-            Self::Interrupted => "the run was interrupted before the fault could begin".to_owned(),
+            Self::Interrupted => "the run was stopped before the fault could begin".to_owned(),
             Self::NotTriggered { occurred: 0, .. } => "the event that it waited for did not occur before the load ended".to_owned(),
             Self::NotTriggered { occurred, needed } => {
                 format!("it waited for {needed} events, and {occurred} occurred before the load ended")

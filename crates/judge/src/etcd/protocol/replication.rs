@@ -12,7 +12,8 @@ use ticketcd_history::{MemberIndex, seconds};
 
 pub(super) static ENTRY_MISMATCH: AnomalyKind =
     AnomalyKind::new("entry_mismatch", "Two entries with the same index and term have different content.");
-pub(super) static REPEATED_ENTRY: AnomalyKind = AnomalyKind::new("repeated_entry", "One write request entered the Raft log twice.");
+pub(super) static REPEATED_ENTRY: AnomalyKind =
+    AnomalyKind::new("repeated_entry", "A put, or a transaction with a put, entered the Raft log twice.");
 pub(super) static COMMIT_WITHOUT_QUORUM: AnomalyKind = AnomalyKind::new(
     "commit_without_quorum",
     "A leader committed an index before a quorum had acknowledged an entry from the leader's own term at that index.",

@@ -148,13 +148,13 @@ fn every_time_counts_from_the_start_of_the_run_and_what_was_not_injected_has_a_r
         what_happened: "killed m2".to_owned(),
         ..FaultResult::default()
     };
-    let reason = Some("the run was interrupted before the fault could begin".to_owned());
+    let reason = Some("the run was stopped before the fault could begin".to_owned());
     let not_injected =
         FaultResult { start_seconds: None, end_seconds: None, what_happened: String::new(), trouble: reason, ..injected.clone() };
     let load = LoadResult { achieved: 1, began_seconds: 2.0, ..LoadResult::default() };
     let text = verbose(&RunResult { load, faults: vec![injected, not_injected], ..describe(RunInfo::default()) }, Screen::plain(120));
     assert!(text.contains("1     5.0 – 7.4    kill (leader): killed m2\n"), "{text}");
-    assert!(text.contains("2     not injected kill (leader): the run was interrupted before the fault could begin\n"), "{text}");
+    assert!(text.contains("2     not injected kill (leader): the run was stopped before the fault could begin\n"), "{text}");
 }
 
 #[test]
