@@ -306,6 +306,9 @@ impl Conduct {
     /// Tracks what the proxy learnt about the program: which process is behind a connection, and what it could not record.
     fn observe_program_change(&mut self, at: Nanos, change: &ProgramChange) {
         match change {
+            // ticketcd stops the program when the load is over, so a process that has just connected may be gone before it is looked up.
+            ProgramChange::Worker { process: UNKNOWN_PROCESS, .. } | ProgramChange::WatchStream { process: UNKNOWN_PROCESS, .. }
+                if self.load_over.is_some() => {}
             ProgramChange::Worker { worker, process: UNKNOWN_PROCESS } => drop(self.unknown_workers.insert(*worker)),
             ProgramChange::WatchStream { process: UNKNOWN_PROCESS, .. } => self.has_unknown_process = true,
             ProgramChange::Belongs { process, instance } => drop(self.instances.insert(*process, *instance)),

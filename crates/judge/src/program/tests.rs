@@ -509,6 +509,15 @@ fn a_liveness_warning_is_checked_only_if_the_program_had_time_to_recover() {
 }
 
 #[test]
+fn a_process_that_is_not_found_matters_only_during_the_load() {
+    let unchecked = |history: &mut History| {
+        history.record_change(ProgramChange::Worker { worker: 3, process: 0 }).without_response(3, "last").conduct.unchecked()
+    };
+    assert_eq!(unchecked(&mut History::new()), Some(Unchecked::UnknownProcess));
+    assert_eq!(unchecked(History::new().over(5, &[1])), None);
+}
+
+#[test]
 fn a_process_outside_the_instances_may_have_escaped_their_faults() {
     let exited = ProgramChange::InstanceExited { instance: Instance::default(), exit: ProcessExit::Code(0), stopped: None };
     History::new().watch(0).over(5, &[1]).record_change(exited).assert_unchecked("watch_lost", Some(Unchecked::OutsideInstances));
