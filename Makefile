@@ -204,7 +204,7 @@ study: target/dist/ticketcd
 	rm -rf target/study/runs
 	PYTHONPATH=target/study/python python3 reports/hot-ticket/study.py $< target/study/runs $(PART)
 
-# The samples of output in the documentation, in ten minutes; SAMPLES="rush verify" for some of them.
+# The samples of output in the documentation; SAMPLES="sale verify" for some of them.
 samples: target/dist/ticketcd
 	tools/samples $< $(SAMPLES)
 
