@@ -80,6 +80,17 @@ fn a_divergence_is_told_as_two_orders_and_loses_none_that_every_member_has() {
 }
 
 #[test]
+fn a_revision_outside_the_shop_is_called_a_deletion_only_if_it_puts_nothing() {
+    let words = Words::new(Keyspace::default(), BTreeMap::new());
+    let told = |deletions: [bool; 2]| {
+        let kv = ticketcd_history::request::KeyValue { key: "elsewhere".into(), ..Default::default() };
+        words.revision(&deletions.map(|is_deletion| WatchEvent::new(is_deletion, kv.clone())))
+    };
+    assert_eq!(told([true, true]), "a deletion that does not concern buyers");
+    assert_eq!(told([true, false]), "a change that does not concern buyers");
+}
+
+#[test]
 fn a_key_that_differs_is_told_as_a_seat() {
     let (mut record, _) = sale();
     for event in &mut record.events {

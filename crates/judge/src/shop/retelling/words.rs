@@ -103,7 +103,9 @@ impl Words {
             [] => {
                 let subjects = events.iter().filter_map(|event| self.key(&event.kv.key.to_text())).unique().collect_vec();
                 match subjects.len() {
-                    0 if events.first().is_some_and(|event| event.deleted) => "a deletion that does not concern buyers".to_owned(),
+                    0 if !events.is_empty() && events.iter().all(|event| event.deleted) => {
+                        "a deletion that does not concern buyers".to_owned()
+                    }
                     0 => "a change that does not concern buyers".to_owned(),
                     1..=3 => format!("a change to {}, without an order", list(&subjects)),
                     all => format!("{} changes, without an order", count(all as u64)),
