@@ -67,6 +67,16 @@ fn each_instance_has_its_number_its_ports_and_its_log_and_reaches_the_gateway_ov
 }
 
 #[test]
+fn a_script_that_starts_a_process_for_each_request_is_caught_losing_an_update() {
+    let script = r#"ask() { curl -sf --noproxy '*' "$ETCDCTL_ENDPOINTS/v3/kv/$1" -d '{"key":"YQ=="}' >/dev/null; }
+        await() { for _ in $(seq 600); do [ -e "$1" ] && return; sleep 0.1; done; exit 9; }
+        if [ {instance} = 1 ]; then ask range; touch read; await written; ask put; touch over
+        else await read; ask put; touch written; await over; fi"#;
+    let ended = Run::start(&[&CALM[..], &["--instances", "2"]].concat(), &["sh", "-c", script]).wait();
+    assert_eq!((ended.code, ended.warnings()), (Some(7), vec!["lost_update"]));
+}
+
+#[test]
 fn an_instance_that_exits_is_started_again_only_with_restart() {
     let script = r#"curl -sf --noproxy '*' "$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"YQ=="}' >/dev/null
         [ -e first ] || { touch first; exit 3; }

@@ -313,13 +313,20 @@ impl Conduct {
             ProgramChange::WatchStream { process: UNKNOWN_PROCESS, .. } => self.has_unknown_process = true,
             ProgramChange::Belongs { process, instance } => drop(self.instances.insert(*process, *instance)),
             ProgramChange::Worker { worker, process } => drop(self.workers.insert(*worker, self.process(*process))),
-            ProgramChange::WatchStream { stream, process } => drop(self.streams.insert(*stream, self.process(*process))),
+            ProgramChange::WatchStream { stream, process } => {
+                self.lost_updates.observe_watch_stream(self.process(*process));
+                self.streams.insert(*stream, self.process(*process));
+            }
             ProgramChange::Unrecorded { method, .. } => {
                 let hidden = unchecked::evidence_hidden_by(method);
                 self.has_unrecorded_requests |= hidden == Some(Unchecked::Unrecorded);
                 self.has_unrecorded_leases |= hidden == Some(Unchecked::UnrecordedLeases);
             }
-            ProgramChange::InstanceExited { .. } => self.has_named_instances = true,
+            ProgramChange::Exited { .. } => self.lost_updates.observe_exit(None),
+            ProgramChange::InstanceExited { instance, .. } => {
+                self.has_named_instances = true;
+                self.lost_updates.observe_exit(Some(*instance));
+            }
             ProgramChange::Running { processes } => self.running_at_load_end = Some(processes.iter().copied().collect()),
             ProgramChange::Disconnected { process } if self.load_over.is_none() => {
                 self.stalls.record_interruption(self.process(*process), at, None)

@@ -180,6 +180,15 @@ impl History {
         self.record_change(ProgramChange::Running { processes: processes.to_vec() })
     }
 
+    /// Processes of one instance that have sent nothing yet.
+    fn spawn(&mut self, position: u8, processes: &[u32]) -> &mut Self {
+        for &process in processes {
+            self.record_change(ProgramChange::Belongs { process, instance: Instance { position } });
+            self.record_change(ProgramChange::Worker { worker: process, process });
+        }
+        self
+    }
+
     fn wait(&mut self, seconds: u64) -> &mut Self {
         self.now += seconds * SECOND;
         self
@@ -207,6 +216,45 @@ impl History {
     fn warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.conduct).finish(&self.faults).warnings.into_iter().map(|group| group.kind).collect()
     }
+}
+
+#[test]
+fn a_script_loses_an_update_only_if_its_read_and_its_put_are_all_that_their_processes_send() {
+    let overtaken = || {
+        let mut history = History::new();
+        history.spawn(0, &[3, 4, 5]).spawn(1, &[6]).get(3).put(2, "b");
+        history
+    };
+    let (_, rows) = overtaken().put(4, "a").table();
+    assert_eq!([&rows[0], &rows[2]], ["i1: reads k = first []", "i1: writes k = a [overwrites revision 3]"]);
+    assert_eq!(overtaken().put_if(4, "k", Relation::Equal).warnings(), NONE);
+    assert_eq!(overtaken().get(4).put(5, "a").warnings(), NONE, "it was read again");
+    assert_eq!(overtaken().put_if(4, "k", Relation::Equal).put(5, "a").warnings(), NONE, "the read was used");
+    assert_eq!(overtaken().get(4).get(4).put(5, "a").warnings(), NONE, "a longer process read it again");
+    let watched = ProgramChange::WatchStream { stream: 1, process: 5 };
+    assert_eq!(overtaken().record_change(watched).watch(3).deliver(1).put(4, "a").warnings(), NONE, "the script's watch showed it");
+    let retried = overtaken().call(4, Request::Range(Range::default()), None).get(4).put(2, "c").put(5, "a").warnings();
+    assert_eq!(retried, ["lost_update"]);
+    assert_eq!(overtaken().put(6, "a").warnings(), NONE, "another instance");
+    assert_eq!(overtaken().put(4, "a").get(3).warnings(), NONE, "the reader goes on");
+    assert_eq!(overtaken().put(4, "a").get(4).warnings(), NONE, "the writer goes on");
+    assert_eq!(overtaken().record_change(ProgramChange::WatchStream { stream: 3, process: 3 }).put(4, "a").warnings(), NONE);
+    let exited = ProgramChange::InstanceExited { instance: Instance::default(), exit: ProcessExit::Code(1), stopped: None };
+    assert_eq!(overtaken().record_change(exited).put(4, "a").warnings(), NONE, "the script began again");
+}
+
+#[test]
+fn a_script_is_checked_for_lost_updates_only_if_another_instance_competed() {
+    let twice = |second_instance| {
+        let mut history = History::new();
+        // Without the first put, which belongs to no instance.
+        history.conduct = Conduct::default();
+        history.stored.mod_revision = 1;
+        history.spawn(0, &[3, 4]).spawn(second_instance, &[5]).get(3).put(4, "a").put(5, "b");
+        history
+    };
+    twice(0).assert_unchecked("lost_update", Some(Unchecked::NoCompetingWrite));
+    twice(1).assert_unchecked("lost_update", None);
 }
 
 #[test]
