@@ -103,17 +103,22 @@ fn every_run_series_and_comparison_is_listed_and_leads_back() {
     }
 }
 
-#[test]
-#[ignore = "extended"]
-fn every_link_works_after_the_demo_a_matrix_and_a_comparison() {
-    let directory = tempfile::tempdir().unwrap();
-    let command = |arguments: &[&str]| ticketcd(arguments).current_dir(&directory);
-    command(&["demo"]).run().expect_code(0);
-    let matrix = command(&["run", "kv", "--vary", "clients=2,4", "--out", "reports/matrix"]);
-    matrix.until(Until::Operations(500)).set(&["cluster.members=1", "objective=[]", "fault=[]"]).run().expect_code(0);
-    let runs = std::fs::read_dir(directory.path().join("reports/matrix")).unwrap().map(|entry| entry.unwrap().path());
-    let (one, other) = runs.filter(|path| path.is_dir()).collect_tuple().unwrap();
-    command(&["compare", "--force", "--html", "reports/c.html"]).arg(one).arg("--").arg(other).run().expect_code(0);
-    let pages = Site::open(directory.path()).follow_every_link();
-    assert_eq!(pages.len(), 3 + 2 + 1 + 1, "{pages:?}");
+/// The fans of the demo come on schedule however busy the machine is, so it needs all of it.
+mod alone {
+    use super::*;
+
+    #[test]
+    #[ignore = "extended"]
+    fn every_link_works_after_the_demo_a_matrix_and_a_comparison() {
+        let directory = tempfile::tempdir().unwrap();
+        let command = |arguments: &[&str]| ticketcd(arguments).current_dir(&directory);
+        command(&["demo"]).run().expect_code(0);
+        let matrix = command(&["run", "kv", "--vary", "clients=2,4", "--out", "reports/matrix"]);
+        matrix.until(Until::Operations(500)).set(&["cluster.members=1", "objective=[]", "fault=[]"]).run().expect_code(0);
+        let runs = std::fs::read_dir(directory.path().join("reports/matrix")).unwrap().map(|entry| entry.unwrap().path());
+        let (one, other) = runs.filter(|path| path.is_dir()).collect_tuple().unwrap();
+        command(&["compare", "--force", "--html", "reports/c.html"]).arg(one).arg("--").arg(other).run().expect_code(0);
+        let pages = Site::open(directory.path()).follow_every_link();
+        assert_eq!(pages.len(), 3 + 2 + 1 + 1, "{pages:?}");
+    }
 }
