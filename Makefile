@@ -45,7 +45,7 @@ test-docs:
 
 # The tests without a cluster that `cargo test` leaves out. Each gives its reason.
 test-ignored:
-	$(CARGO) test --locked --no-fail-fast --tests -- --ignored
+	$(CARGO) test --locked --no-fail-fast --tests -- --ignored $(TESTS)
 
 test-fuzz:
 	fuzz/run.sh regressions

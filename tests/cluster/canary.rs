@@ -44,12 +44,14 @@ fn an_open_bug_is_shown_on_the_default_release_and_does_not_fail() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn a_member_refuses_writes_after_a_snapshot_in_an_idle_cluster() {
     let (code, bug) = canary("etcd/idle-snapshot", &[]);
     assert_eq!((code, &bug["outcome"], &bug["is_open_in_line"]), (Some(0), &"shown".into(), &true.into()), "{bug:#}");
 }
 
 #[test]
+#[ignore = "extended"]
 fn generated_requests_show_the_open_bugs_that_they_otherwise_avoid() {
     for name in ["etcd#9173", "etcd/ignore-value", "etcd/long-name", "etcd/alarm-action", "etcd#21845"] {
         let (code, bug) = canary(name, &[]);

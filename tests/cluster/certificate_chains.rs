@@ -95,6 +95,7 @@ fn query(endpoint: &str, trusted: &Path) -> Result<(), String> {
 }
 
 #[tokio::test]
+#[ignore = "extended"]
 async fn both_programs_accept_and_reject_the_same_chains() {
     let server = Server::start(&[]).await;
     let all = [cases::TRUST, cases::PURPOSES, cases::ENCODINGS, cases::ALGORITHMS, cases::NAMES, cases::POLICIES];

@@ -268,6 +268,7 @@ fn a_clumsy_teacher_and_a_late_student_still_get_through_the_lesson() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn a_class_that_never_collides_is_told_so_and_still_gets_the_answer() {
     let directory = tempfile::tempdir().unwrap();
     let class = Class::begin(directory.path());

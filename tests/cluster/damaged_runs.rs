@@ -87,6 +87,7 @@ fn damage_is_said_first_and_once() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn a_history_that_is_cut_or_damaged_anywhere_is_judged_as_far_as_it_goes() {
     let mut runs = Runs::new();
     let run = runs.copy();

@@ -15,6 +15,7 @@ fn pack(out: &Path) -> Output {
 }
 
 #[test]
+#[ignore = "extended"]
 fn the_archive_holds_what_people_need_and_matches_its_checksum() {
     let directory = tempfile::tempdir().unwrap();
     let output = pack(directory.path());

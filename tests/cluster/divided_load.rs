@@ -88,6 +88,7 @@ const WORKLOADS: [(&[&str], [f64; 4]); 6] = [
 ];
 
 #[tokio::test]
+#[ignore = "extended"]
 async fn three_drivers_send_the_load_of_one_process() {
     let mut differences = Vec::new();
     for (settings, allowed) in WORKLOADS {

@@ -20,6 +20,7 @@ fn assert_covers_the_api(evidence: &Value) {
 }
 
 #[test]
+#[ignore = "extended"]
 fn the_newest_release_follows_the_rules_with_tls_and_jwt() {
     assert_covers_the_api(&evidence(7, &["cluster.generated_requests=1200", "cluster.tls=true", "cluster.auth=true", "cluster.jwt=true"]));
 }

@@ -51,6 +51,7 @@ fn faults_come_at_their_shares_although_the_crowd_is_larger_than_the_hall() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn the_progress_has_one_line_for_each_fault_and_leaves_the_rest_to_verbose() {
     let progress = |more: &str| {
         let out = tempfile::tempdir().unwrap();

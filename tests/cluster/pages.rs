@@ -150,6 +150,7 @@ fn text_that_overlaps_or_does_not_fit_is_noticed() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn the_report_of_every_kind_of_run_opens_with_its_charts() {
     let chromium = chromium();
     let directory = tempfile::tempdir().unwrap();

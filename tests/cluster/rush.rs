@@ -40,6 +40,7 @@ fn transactions_at_faults(run: &Path) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "extended"]
 fn thousands_of_transactions_meet_every_fault_and_the_summary_fits_one_screen() {
     require(Prerequisite::Fuse);
     let out = tempfile::tempdir().unwrap();

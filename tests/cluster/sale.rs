@@ -51,6 +51,7 @@ fn at_faults(run: &Path) -> (Vec<(usize, i64)>, i64) {
 }
 
 #[test]
+#[ignore = "extended"]
 fn the_batched_concert_sells_out_and_every_fault_meets_thousands_of_orders() {
     let out = tempfile::tempdir().unwrap();
     run("concert --strategy batched", out.path()).expect_code(0).expect_unwrapped("5,000 of 5,000 sold").expect_unwrapped("249,500.00");
@@ -210,6 +211,7 @@ mod alone {
     }
 
     #[test]
+    #[ignore = "extended"]
     fn four_drivers_sell_each_seat_once_and_every_fault_meets_the_sale() {
         let out = tempfile::tempdir().unwrap();
         run("concert --drivers 4", out.path()).expect_code(0).expect_unwrapped("5,000 of 5,000 sold");
@@ -257,6 +259,7 @@ fn looking_before_writing_oversells_and_the_strategy_is_blamed() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn seats_are_cancelled_and_resold_under_faults_while_queries_run() {
     let out = tempfile::tempdir().unwrap();
     let output = run("quickstart --strategy seats --set load.mix.cancel=15 --json", out.path());

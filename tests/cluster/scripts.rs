@@ -81,11 +81,13 @@ fn no_shop_is_left_out() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn grade_finds_the_mistakes_that_show_in_etcd() {
     score(as_script("grade"), &VISIBLE_IN_ETCD, &[]);
 }
 
 #[test]
+#[ignore = "extended"]
 fn grade_finds_false_answers_and_passes_the_correct_shops() {
     score(as_script("grade"), &VISIBLE_TO_BUYERS, &CORRECT);
 }

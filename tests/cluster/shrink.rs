@@ -27,6 +27,7 @@ inject.reset = { on.clients = "leader" }
 "#;
 
 #[test]
+#[ignore = "extended"]
 fn what_an_oversold_event_does_not_need_is_left_out() {
     let directory = tempfile::tempdir().unwrap();
     let run = directory.path().join("run");

@@ -135,6 +135,7 @@ fn a_limit_for_each_user_is_checked() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn a_stock_page_that_lost_its_watch_is_not_blamed_on_the_purchase() {
     let settings = [
         "dataset.stock=100000",
@@ -180,6 +181,7 @@ fn a_buyer_logs_in_again_after_a_redirect_to_the_login_page() {
 }
 
 #[test]
+#[ignore = "extended"]
 fn a_shop_with_our_keys_must_store_what_it_confirms() {
     let run = |quirk| WebShopRun::at(quirk, &["program.sells=true", "load.buyers=1"]);
     run("stores").output.expect_code(0).expect_stdout("61 of 61 sold");

@@ -72,11 +72,13 @@ fn the_guarded_shop_passes(shop: &[&str]) {
 }
 
 #[test]
+#[ignore = "extended"]
 fn the_naive_shop_in_go_oversells() {
     the_naive_shop_oversells(&go_shop());
 }
 
 #[test]
+#[ignore = "extended"]
 fn the_guarded_shop_in_go_passes_under_faults() {
     the_guarded_shop_passes(&go_shop());
 }
