@@ -39,8 +39,10 @@ fn generate(seed: u64) -> Wish {
         flags.push("--drivers 2".to_owned());
     }
     if values.percent(75) {
-        flags
-            .push(format!("--fault '{} at 10% for 700ms'", values.pick(&["kill leader", "pause leader", "partition leader", "pause all"])));
+        let fault = values.pick(&["kill leader", "pause leader", "partition leader", "pause all"]);
+        // A small crowd may never buy a tenth of a large stock, and the run would then be invalid.
+        let percent = (10 * fans / tickets).clamp(1, 10);
+        flags.push(format!("--fault '{fault} at {percent}% for 700ms'"));
     }
     Wish { line: format!("run sale --seed {seed} {}", flags.join(" ")), fans: fans as usize, bound_ms }
 }
