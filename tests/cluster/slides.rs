@@ -6,7 +6,7 @@ use itertools::Itertools as _;
 
 use crate::browser::{OpenPage, PHONE, PROJECTOR};
 use crate::live::{Run, keep};
-use crate::support::{Prerequisite, chromium, require};
+use crate::support::{Prerequisite, chromium, require, ticketcd};
 
 /// More than any lesson has.
 const SLIDES_MAX: usize = 40;
@@ -157,6 +157,8 @@ fn the_lessons_on_replication_fit() {
 #[test]
 #[ignore = "extended"]
 fn the_lessons_with_other_releases_fit() {
+    // Otherwise the lesson would install it while the page waits, which takes minutes where etcd is built from source.
+    ticketcd(&["etcd", "install", "3.6"]).run().expect_code(0);
     teach("upgrade", "tickets", &["accepted no write for up to", "briefly for each member"]);
     // The lesson ends as soon as the bug shows, so the longer time only makes sure that it does.
     teach("defect --duration 2m", "tickets", &["etcd is at fault", "the members end up with different data"]);
