@@ -51,6 +51,10 @@ fn root() -> Security {
 
 impl Etcd {
     async fn start_without_users(binary: PathBuf, tokens: Tokens, lifetime_seconds: u64) -> Self {
+        Self::start_with_cost(binary, tokens, lifetime_seconds, 4).await
+    }
+
+    async fn start_with_cost(binary: PathBuf, tokens: Tokens, lifetime_seconds: u64, bcrypt_cost: u8) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let key = fixture("rsa/client.pem");
         let kind = match tokens {
@@ -60,7 +64,7 @@ impl Etcd {
         let (_reserved, address) = reserved_port();
         let listen = format!("--listen-client-urls=unix://client:1,http://{address}");
         let advertise = format!("--advertise-client-urls=http://{address}");
-        let member = Member::start_binary(binary, &[&kind, &listen, &advertise, "--bcrypt-cost=4"]).await;
+        let member = Member::start_binary(binary, &[&kind, &listen, &advertise, &format!("--bcrypt-cost={bcrypt_cost}")]).await;
         Self { member, tokens, endpoint: Endpoint::Url(format!("http://{address}")), directory }
     }
 
@@ -212,6 +216,17 @@ async fn a_client_authenticates_when_authentication_is_enabled_later() {
     let client = etcd.client().await;
     client.enable_authentication("root", PASSWORD, PATIENCE).await.unwrap();
     response(&client, Request::Range(key())).await;
+}
+
+#[tokio::test]
+async fn a_login_that_takes_longer_than_any_request_may_wait_still_renews_the_token() {
+    // This cost makes a password check take several times the timeout below, on any machine.
+    let etcd = Etcd::start_with_cost(etcd_binary(), Tokens::Jwt, LONG, 12).await;
+    let client = etcd.client().await;
+    client.enable_authentication("root", PASSWORD, PATIENCE).await.unwrap();
+    response(&client, Request::Range(key())).await;
+    etcd.invalidate(false).await;
+    eventually("a read succeeds", async || client.range(&key(), Duration::from_millis(50)).await.is_ok()).await;
 }
 
 #[tokio::test]

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use etcd_client::{Error, ResponseHeader};
+use etcd_client::{AuthClient, Error, ResponseHeader};
 use ticketcd_wire::transport::Transport;
 use tokio::sync::Mutex;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::client_error::ClientError;
 use super::connection::{self, AUTHENTICATE_TIMEOUT, Remote};
@@ -30,8 +31,10 @@ pub(super) struct Channel {
     pub(super) etcd: etcd_client::Client,
     /// How often the token has been renewed.
     generation: AtomicU64,
-    /// Ensures that only one request renews the token. All requests in flight are rejected together, and a password check is expensive.
-    renewing: Mutex<()>,
+    /// The one login that renews the token. All requests in flight are rejected together, and a password check is expensive. It outlives a
+    /// request that times out, because etcd finishes every check: logins that began again and again would keep a busy member too slow for
+    /// any of them.
+    renewing: Mutex<Option<AbortOnDropHandle<Result<(), Error>>>>,
     /// Whether [`Self::connect`] has succeeded.
     pub(super) is_connected: AtomicBool,
 }
@@ -80,23 +83,23 @@ impl Channel {
             transport,
             etcd,
             generation: AtomicU64::new(0),
-            renewing: Mutex::new(()),
+            renewing: Mutex::new(None),
             is_connected: AtomicBool::new(false),
         })
     }
 
     /// Gets a token for its user, if it has one.
-    async fn authenticate(&self) -> Result<(), Error> {
-        let Some((user, password)) = &self.remote.security.user else { return Ok(()) };
-        self.authenticate_as(user, password).await.map(drop)
+    fn authenticate(&self) -> Boxed<'static, ()> {
+        let (remote, etcd, transport) = (Arc::clone(&self.remote), self.etcd.auth_client(), Arc::clone(&self.transport));
+        Box::pin(async move {
+            let Some((user, password)) = &remote.security.user else { return Ok(()) };
+            fetch_token(etcd, &transport, user, password).await.map(drop)
+        })
     }
 
     /// Gets the token for all further calls. Returns the header of that response.
     pub(super) async fn authenticate_as(&self, user: &str, password: &str) -> Result<Option<ResponseHeader>, Error> {
-        let mut response = self.etcd.auth_client().authenticate(user.to_owned(), password.to_owned()).await?;
-        let token = response.token().parse().map_err(|_| Error::InvalidArgs("the auth token is not a valid header value".to_owned()))?;
-        self.transport.set_token(token);
-        Ok(response.take_header())
+        fetch_token(self.etcd.auth_client(), &self.transport, user, password).await
     }
 
     /// Makes a call, and repeats it with a new token whenever the member rejects the token.
@@ -122,13 +125,32 @@ impl Channel {
     /// Renews the token of the generation `rejected`, unless another request has already renewed it.
     fn renew(&self, rejected: u64) -> Boxed<'_, ()> {
         Box::pin(async move {
-            let _alone = self.renewing.lock().await;
+            let mut renewing = self.renewing.lock().await;
             if self.generation.load(Ordering::Acquire) == rejected {
-                self.authenticate().await?;
+                // A login that ended while nobody waited may be from before the member's last restart.
+                renewing.take_if(|login| login.is_finished());
+                let ended = renewing.get_or_insert_with(|| self.start_renewal()).await;
+                *renewing = None;
+                ended.map_err(|error| Error::IoError(error.into()))??;
                 self.generation.fetch_add(1, Ordering::Release);
-                self.remote.tokens.fetch_add(1, Ordering::Relaxed);
             }
             Ok(())
         })
     }
+
+    fn start_renewal(&self) -> AbortOnDropHandle<Result<(), Error>> {
+        let (login, remote) = (self.authenticate(), Arc::clone(&self.remote));
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            login.await?;
+            remote.tokens.fetch_add(1, Ordering::Relaxed);
+            Ok(())
+        }))
+    }
+}
+
+async fn fetch_token(mut etcd: AuthClient, transport: &Transport, user: &str, password: &str) -> Result<Option<ResponseHeader>, Error> {
+    let mut response = etcd.authenticate(user.to_owned(), password.to_owned()).await?;
+    let token = response.token().parse().map_err(|_| Error::InvalidArgs("the auth token is not a valid header value".to_owned()))?;
+    transport.set_token(token);
+    Ok(response.take_header())
 }
