@@ -26,8 +26,9 @@ fn generate(seed: u64) -> Wish {
     let fans = values.magnitude(20, 600);
     let tickets = values.magnitude(10, 600);
     let bound_ms = values.pick(&[5, 100, 1_000]);
+    let over_seconds = values.number(0..=3);
     let mut flags = vec![
-        format!("--fans {fans} --tickets {tickets} --over {}s --set load.wait_bound={bound_ms}ms", values.number(0..=3)),
+        format!("--fans {fans} --tickets {tickets} --over {over_seconds}s --set load.wait_bound={bound_ms}ms"),
         format!("--strategy {}", values.pick(&["seats", "seats", "optimistic", "batched", "sharded", "hold", "fenced-lock"])),
         format!("--set load.timeout={}ms --set load.fans.patience={}ms", values.pick(&[400, 1_500]), values.pick(&[300, 1_000, 3_000])),
         format!("--set load.quantity_max={} --set cluster.election_timeout=500ms", values.number(1..=4)),
@@ -40,9 +41,8 @@ fn generate(seed: u64) -> Wish {
     }
     if values.percent(75) {
         let fault = values.pick(&["kill leader", "pause leader", "partition leader", "pause all"]);
-        // A small crowd may never buy a tenth of a large stock, and the run would then be invalid.
-        let percent = (10 * fans / tickets).clamp(1, 10);
-        flags.push(format!("--fault '{fault} at {percent}% for 700ms'"));
+        // By the clock, because impatient fans on a busy machine may never buy a given share, and the run would then be invalid.
+        flags.push(format!("--fault '{fault} at {}ms for 700ms'", over_seconds * 100));
     }
     Wish { line: format!("run sale --seed {seed} {}", flags.join(" ")), fans: fans as usize, bound_ms }
 }
