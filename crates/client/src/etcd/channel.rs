@@ -2,6 +2,7 @@
 //!
 //! `etcd-client` can do that, too, but only once, not after a change of users or roles, and not for an error within a stream.
 
+use std::io::ErrorKind;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,6 +11,7 @@ use std::time::Duration;
 use etcd_client::{AuthClient, Error, ResponseHeader};
 use ticketcd_wire::transport::Transport;
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::client_error::ClientError;
@@ -18,6 +20,10 @@ use super::errors::{self, Cause};
 
 /// How often a request is sent at most while its token is rejected. Users or roles may change again between two attempts.
 const ATTEMPTS_MAX: u32 = 10;
+
+/// When a login that renews the token is given up, so that another can begin. This is well above etcd's own timeout of about 7 s, because a
+/// member that is only slow must get to finish it.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The boxed future of a rare request. Without the box, it would enlarge the future of every request, and each package that sends requests
 /// would compile it again, together with the parts of `etcd-client` that it calls.
@@ -30,7 +36,7 @@ pub(super) struct Channel {
     /// For all other requests, over the same transport.
     pub(super) etcd: etcd_client::Client,
     /// How often the token has been renewed.
-    generation: AtomicU64,
+    generation: Arc<AtomicU64>,
     /// The one login that renews the token. All requests in flight are rejected together, and a password check is expensive. It outlives a
     /// request that times out, because etcd finishes every check: logins that began again and again would keep a busy member too slow for
     /// any of them.
@@ -82,7 +88,7 @@ impl Channel {
             remote: Arc::clone(remote),
             transport,
             etcd,
-            generation: AtomicU64::new(0),
+            generation: Arc::default(),
             renewing: Mutex::new(None),
             is_connected: AtomicBool::new(false),
         })
@@ -90,7 +96,9 @@ impl Channel {
 
     /// Gets a token for its user, if it has one.
     fn authenticate(&self) -> Boxed<'static, ()> {
-        let (remote, etcd, transport) = (Arc::clone(&self.remote), self.etcd.auth_client(), Arc::clone(&self.transport));
+        let remote = Arc::clone(&self.remote);
+        let etcd = self.etcd.auth_client();
+        let transport = Arc::clone(&self.transport);
         Box::pin(async move {
             let Some((user, password)) = &remote.security.user else { return Ok(()) };
             fetch_token(etcd, &transport, user, password).await.map(drop)
@@ -126,22 +134,24 @@ impl Channel {
     fn renew(&self, rejected: u64) -> Boxed<'_, ()> {
         Box::pin(async move {
             let mut renewing = self.renewing.lock().await;
+            // A login that ended while nobody waited has either advanced the generation, or failed for a reason that may be gone.
+            renewing.take_if(|login| login.is_finished());
             if self.generation.load(Ordering::Acquire) == rejected {
-                // A login that ended while nobody waited may be from before the member's last restart.
-                renewing.take_if(|login| login.is_finished());
                 let ended = renewing.get_or_insert_with(|| self.start_renewal()).await;
                 *renewing = None;
                 ended.map_err(|error| Error::IoError(error.into()))??;
-                self.generation.fetch_add(1, Ordering::Release);
             }
             Ok(())
         })
     }
 
     fn start_renewal(&self) -> AbortOnDropHandle<Result<(), Error>> {
-        let (login, remote) = (self.authenticate(), Arc::clone(&self.remote));
+        let login = self.authenticate();
+        let remote = Arc::clone(&self.remote);
+        let generation = Arc::clone(&self.generation);
         AbortOnDropHandle::new(tokio::spawn(async move {
-            login.await?;
+            timeout(RENEWAL_TIMEOUT, login).await.map_err(|_| Error::IoError(ErrorKind::TimedOut.into()))??;
+            generation.fetch_add(1, Ordering::Release);
             remote.tokens.fetch_add(1, Ordering::Relaxed);
             Ok(())
         }))
