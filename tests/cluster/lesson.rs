@@ -64,24 +64,6 @@ fn a_setting_that_the_new_strategy_lacks_is_reported() {
 }
 
 #[test]
-fn a_lesson_asks_runs_and_explains() {
-    let directory = tempfile::tempdir().unwrap();
-    let out = directory.path().join("run").display().to_string();
-    let output = ticketcd(&["lesson", "oversell", "--no-wait", "--out", &out]).run();
-    output.expect_code(0);
-    let place = |part: &str| output.stdout.find(part).unwrap_or_else(|| panic!("no {part:?} in {output}"));
-    let order =
-        ["60 buyers want the same tickets", "  2  more than exist", "VIOLATION", "should be", "(r reads the stock", "Answer 2", &out];
-    assert!(order.map(place).is_sorted(), "{output}");
-    for jargon in ["Throughput", "Disturbed", "Checks", "conservation", "pink"] {
-        assert!(!output.stdout.contains(jargon), "{jargon} is in {output}");
-    }
-    // Both buyers of the violation are drawn.
-    assert!(output.stdout.lines().filter(|line| line.trim_start().starts_with("buyer ") && line.contains('W')).count() >= 2, "{output}");
-    follow_advice(out.as_ref(), "naive", "optimistic");
-}
-
-#[test]
 fn one_purchase_is_drawn_from_its_request_to_its_commit() {
     require(Prerequisite::Fuse);
     let directory = tempfile::tempdir().unwrap();
@@ -149,4 +131,30 @@ fn scripts_are_ranked_by_what_they_did_and_none_stays_behind() {
         std::fs::read(entry.path().join("cmdline")).is_ok_and(|line| String::from_utf8_lossy(&line).contains(&scripts))
     };
     assert!(!std::fs::read_dir("/proc").unwrap().flatten().any(is_left), "a script still runs");
+}
+
+mod alone {
+    use super::*;
+
+    /// With the advice, the buyers lose most of their races. A fraction of two cores does not finish the sale in the time that it has.
+    #[test]
+    fn a_lesson_asks_runs_and_explains() {
+        let directory = tempfile::tempdir().unwrap();
+        let out = directory.path().join("run").display().to_string();
+        let output = ticketcd(&["lesson", "oversell", "--no-wait", "--out", &out]).run();
+        output.expect_code(0);
+        let place = |part: &str| output.stdout.find(part).unwrap_or_else(|| panic!("no {part:?} in {output}"));
+        let order =
+            ["60 buyers want the same tickets", "  2  more than exist", "VIOLATION", "should be", "(r reads the stock", "Answer 2", &out];
+        assert!(order.map(place).is_sorted(), "{output}");
+        for jargon in ["Throughput", "Disturbed", "Checks", "conservation", "pink"] {
+            assert!(!output.stdout.contains(jargon), "{jargon} is in {output}");
+        }
+        // Both buyers of the violation are drawn.
+        assert!(
+            output.stdout.lines().filter(|line| line.trim_start().starts_with("buyer ") && line.contains('W')).count() >= 2,
+            "{output}"
+        );
+        follow_advice(out.as_ref(), "naive", "optimistic");
+    }
 }

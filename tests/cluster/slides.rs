@@ -139,14 +139,6 @@ fn lock_shows_its_race_step_by_step() {
 
 #[test]
 #[ignore = "extended"]
-fn oversell_and_its_remedies_fit() {
-    teach("oversell", "tickets", &["believes that the stock is", "more than exist"]);
-    teach("guard", "tickets", &["No ticket was oversold", "compare-and-swap"]);
-    teach("fence", "tickets", &["No ticket was oversold", "fencing"]);
-}
-
-#[test]
-#[ignore = "extended"]
 fn the_lessons_on_replication_fit() {
     require(Prerequisite::Fuse);
     teach("purchase", "tickets", &["writes it to disk", "confirms it to the buyer", "two of the three members"]);
@@ -242,13 +234,26 @@ fn the_projector_says_that_a_lesson_was_stopped() {
     check_slide(&mut page);
 }
 
-#[test]
-#[ignore = "extended"]
-fn without_a_terminal_a_lesson_whose_page_nobody_opens_runs_to_its_end() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = Run::start(&["lesson", "guard"], &directory.path().join("run"), None);
-    // A script that reads the figures is not a teacher.
-    assert_eq!(run.request("GET /picture", None).0, 200);
-    let log = run.end(0);
-    assert!(log.contains("Nobody has the live page open"), "{log}");
+/// The buyers of the lesson `guard` lose most of their races. A fraction of two cores does not finish that sale in the time that it has.
+mod alone {
+    use super::*;
+
+    #[test]
+    #[ignore = "extended"]
+    fn oversell_and_its_remedies_fit() {
+        teach("oversell", "tickets", &["believes that the stock is", "more than exist"]);
+        teach("guard", "tickets", &["No ticket was oversold", "compare-and-swap"]);
+        teach("fence", "tickets", &["No ticket was oversold", "fencing"]);
+    }
+
+    #[test]
+    #[ignore = "extended"]
+    fn without_a_terminal_a_lesson_whose_page_nobody_opens_runs_to_its_end() {
+        let directory = tempfile::tempdir().unwrap();
+        let run = Run::start(&["lesson", "guard"], &directory.path().join("run"), None);
+        // A script that reads the figures is not a teacher.
+        assert_eq!(run.request("GET /picture", None).0, 200);
+        let log = run.end(0);
+        assert!(log.contains("Nobody has the live page open"), "{log}");
+    }
 }
