@@ -85,7 +85,7 @@ faults! {
     reset: "on.clients = 'm2'" with ["cluster.peer_round_trip=200ms", "cluster.election_timeout=2s"] => |run| {
         run.writes.iter().any(|write| write.sent < run.fault.from && run.fault.from < write.done + 100 * MS && write.response().is_none())
     };
-    // Each process must live long enough to log its start, even on a busy machine.
+    // Each process must log its start before it is killed, so .config/nextest.toml gives this test the whole machine.
     crash_loop: "target = 'm2', every = '2s', for = '6s'" => |run| run.only_m2_logs(START) >= 2;
     // The writes that are sent all at once after a stall of the machine must be too few to decide the median.
     slow_cpu: "target = 'm2', share_percent = 1, for = '4s'" => |run| {
