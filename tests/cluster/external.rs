@@ -20,7 +20,7 @@ use ticketcd_testbed::testbed::{Access, Route, Testbed};
 use tokio::task::JoinHandle;
 
 use crate::member::Member;
-use crate::support::{Output, Ticketcd, Until, eventually, local_options, read_json, start_testbed, ticketcd};
+use crate::support::{Output, Ticketcd, Until, local_options, read_json, start_testbed, ticketcd};
 
 /// The user of the runs, and a role that may use one prefix only.
 const USER: &str = "shop";
@@ -319,11 +319,17 @@ async fn disrupted_by_owner(disrupt: impl AsyncFnOnce(&Testbed, MemberIndex)) ->
     let sampler = cluster.testbed.sampler(Sink::discarding()).await.unwrap();
     let mut root = cluster.root().await;
     let disrupting = async {
-        let has_sold = async || {
+        let mut has_sold = async || {
             let found = root.get(PREFIX, Some(GetOptions::new().with_prefix().with_keys_only())).await.unwrap();
             found.kvs().iter().any(|kv| kv.key_str().unwrap().contains("purchase:"))
         };
-        eventually("the run sells", has_sold).await;
+        let first_sale = async {
+            while !has_sold().await {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        // This wait includes the whole start of the run, so it has the run's limit.
+        tokio::time::timeout(PATIENCE, first_sale).await.expect("the run sells");
         let leader = await_view(&mut sampler.view(), PATIENCE, |view| view.leader().ok_or(())).await.unwrap();
         disrupt(&cluster.testbed, leader).await;
         leader
