@@ -21,8 +21,8 @@ use super::errors::{self, Cause};
 /// How often a request is sent at most while its token is rejected. Users or roles may change again between two attempts.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// When a login that renews the token is given up, so that another can begin. This is well above etcd's own timeout of about 7 s, because a
-/// member that is only slow must get to finish it.
+/// When a login that renews the token is given up, so that another can begin. etcd sets no limit on the password check, so this one is
+/// generous: on a member that always needs longer, no login succeeds, and the outcomes of its requests are unknown.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The boxed future of a rare request. Without the box, it would enlarge the future of every request, and each package that sends requests
