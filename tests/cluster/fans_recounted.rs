@@ -42,7 +42,9 @@ fn generate(seed: u64) -> Wish {
     if values.percent(75) {
         let fault = values.pick(&["kill leader", "pause leader", "partition leader", "pause all"]);
         // By the clock, because impatient fans on a busy machine may never buy a given share, and the run would then be invalid.
-        flags.push(format!("--fault '{fault} at {}ms for 700ms'", over_seconds * 100));
+        // By this time, a tenth of the fans who can get a ticket have arrived.
+        let at_ms = over_seconds * 100 * tickets.min(fans) / fans;
+        flags.push(format!("--fault '{fault} at {at_ms}ms for 700ms'"));
     }
     Wish { line: format!("run sale --seed {seed} {}", flags.join(" ")), fans: fans as usize, bound_ms }
 }
