@@ -163,10 +163,10 @@ pub fn is_possible() -> bool {
     *IS_POSSIBLE
 }
 
+/// Mounting includes the handshake with the kernel. It must send the disk no request: if this process were killed while it served its own,
+/// the asking thread would wait for good, and neither the process nor the mount would go away.
 fn try_mount(directory: &Path) -> io::Result<()> {
-    let path = directory.join("data");
-    let _disk = Disk::mount(&path, &directory.join("storage"))?;
-    fs::metadata(path).map(drop)
+    Disk::mount(&directory.join("data"), &directory.join("storage")).map(drop)
 }
 
 impl Disk {
