@@ -94,6 +94,7 @@ impl SeatSale {
     fn of(run: &Path) -> Self {
         let (mut transactions, mut seats, mut faults) = (HashMap::new(), BTreeMap::new(), Vec::new());
         let (mut unanswered, mut resent, mut orders) = (HashSet::new(), 0, HashMap::new());
+        let mut revisions = Vec::new();
         for event in HistoryReader::open(&RunDir::new(run).history()).unwrap() {
             match event.unwrap() {
                 Event::Invoke(invoke) if !invoke.orders.is_empty() => {
@@ -108,7 +109,10 @@ impl SeatSale {
                     resent += usize::from(unanswered.contains(&order) && !returned.retried);
                     transactions.get_mut(&returned.id).unwrap().0.end = returned.done;
                     match returned.outcome {
-                        CallOutcome::Ok(_) => drop(unanswered.remove(&order)),
+                        CallOutcome::Ok(response) => {
+                            unanswered.remove(&order);
+                            revisions.push((returned.done, response.revision));
+                        }
                         CallOutcome::Unknown { .. } => drop(unanswered.insert(order)),
                         CallOutcome::Refused { .. } => drop(transactions.remove(&returned.id)),
                     }
@@ -123,7 +127,13 @@ impl SeatSale {
             }
         }
         let in_flight = |at| transactions.values().filter(|(open, ..)| open.contains(&at)).count();
-        let at_faults = faults.into_iter().map(|at| (in_flight(at), seats.values().filter(|sold| **sold <= at).count())).collect();
+        // The collectors can be seconds behind, so a seat also counts as sold once any response has shown its revision or a later one.
+        revisions.extend(seats.iter().map(|((revision, _), at)| (*at, *revision)));
+        let sold_by = |at| {
+            let reached = revisions.iter().filter(|(shown, _)| *shown <= at).map(|(_, revision)| revision).max();
+            seats.keys().filter(|(revision, _)| Some(revision) <= reached).count()
+        };
+        let at_faults = faults.into_iter().map(|at| (in_flight(at), sold_by(at))).collect();
         let last_five: HashMap<_, _> = seats.iter().rev().take(5).map(|((_, key), at)| (key.clone(), *at)).collect();
         let for_last_five = transactions.values().filter(|(_, keys, _)| keys.iter().any(|key| last_five.contains_key(key))).count();
         let in_time = transactions.values().filter(|(open, keys, _)| keys.iter().any(|key| last_five.get(key) >= Some(&open.start)));
