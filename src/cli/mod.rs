@@ -296,8 +296,9 @@ const STACK_SIZE: usize = 8 << 20;
 /// The runtime of all commands, with a thread for every second processor. The recorder has one of its own, and the members of a local
 /// cluster need the rest: with more threads, tasks wake each other across processors and take time from the members.
 ///
-/// When thousands of clients are ready at once, most of them overflow into tokio's global queue. It is served first, because they have
-/// waited longest. Otherwise a few hundred clients would keep a busy thread to themselves, and the others would send nothing.
+/// When thousands of clients are ready at once, most of them overflow into tokio's global queue. It is served first. Otherwise a few
+/// hundred clients would keep a busy thread to themselves, and the others would send nothing. The price is that up to 128 tasks in a thread's
+/// own queue wait until the global one is empty, which takes seconds if the thread is saturated.
 pub fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let mut builder = tokio::runtime::Builder::new_multi_thread();
