@@ -20,7 +20,7 @@ use ticketcd_testbed::testbed::{Access, Route, Testbed};
 use tokio::task::JoinHandle;
 
 use crate::member::Member;
-use crate::support::{Output, Ticketcd, Until, local_options, read_json, start_testbed, ticketcd};
+use crate::support::{Output, Ticketcd, Until, eventually_within, local_options, read_json, start_testbed, ticketcd};
 
 /// The user of the runs, and a role that may use one prefix only.
 const USER: &str = "shop";
@@ -253,10 +253,7 @@ async fn tokens_that_expire_or_are_revoked_during_a_run_are_renewed_and_nothing_
     let cluster = Cluster::start(None, "root", &["--auth-token-ttl=1", "--bcrypt-cost=4"]).await;
     fs::write(cluster.directory.path().join("shared.toml"), SCENARIO).unwrap();
     let revoking = async {
-        // Until the run sells.
-        while cluster.keys_below_prefix().await < 210 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually_within(PATIENCE, "the run sells", async || cluster.keys_below_prefix().await >= 210).await;
         // A new password revokes the tokens of its user, even if it is the old one.
         for _ in 0..3 {
             cluster.root().await.user_change_password(USER, PASSWORD).await.unwrap();
@@ -285,10 +282,7 @@ async fn a_quota_that_others_reach_during_a_run_ends_it_with_the_reason() {
         assert!(fill(number).await);
     }
     let filling = async {
-        // Until the run sells.
-        while cluster.keys_below_prefix().await < 210 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually_within(PATIENCE, "the run sells", async || cluster.keys_below_prefix().await >= 210).await;
         let mut number = BEFORE;
         while fill(number).await {
             number += 1;
@@ -319,17 +313,12 @@ async fn disrupted_by_owner(disrupt: impl AsyncFnOnce(&Testbed, MemberIndex)) ->
     let sampler = cluster.testbed.sampler(Sink::discarding()).await.unwrap();
     let mut root = cluster.root().await;
     let disrupting = async {
-        let mut has_sold = async || {
+        let has_sold = async || {
             let found = root.get(PREFIX, Some(GetOptions::new().with_prefix().with_keys_only())).await.unwrap();
             found.kvs().iter().any(|kv| kv.key_str().unwrap().contains("purchase:"))
         };
-        let first_sale = async {
-            while !has_sold().await {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
         // This wait includes the whole start of the run, so it has the run's limit.
-        tokio::time::timeout(PATIENCE, first_sale).await.expect("the run sells");
+        eventually_within(PATIENCE, "the run sells", has_sold).await;
         let leader = await_view(&mut sampler.view(), PATIENCE, |view| view.leader().ok_or(())).await.unwrap();
         disrupt(&cluster.testbed, leader).await;
         leader

@@ -232,16 +232,20 @@ pub fn concert(current_quantity: i64) -> EventRecord {
 }
 
 /// Waits until the condition holds; fails the test after half a minute.
-pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let started = Instant::now();
+pub fn eventually(what: &str, holds: impl AsyncFnMut() -> bool) -> impl Future<Output = ()> {
+    eventually_within(Duration::from_secs(30), what, holds)
+}
+
+pub async fn eventually_within(limit: Duration, what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + limit;
     while !holds().await {
-        pause_before_retry(what, started).await;
+        pause_before_retry(what, deadline).await;
     }
 }
 
-/// Separate from [`eventually`], which is compiled once for each of its many callers.
-async fn pause_before_retry(what: &str, started: Instant) {
-    assert!(started.elapsed() < Duration::from_secs(30), "still not: {what}");
+/// Separate from [`eventually_within`], which is compiled once for each of its many callers.
+async fn pause_before_retry(what: &str, deadline: Instant) {
+    assert!(Instant::now() < deadline, "still not: {what}");
     tokio::time::sleep(Duration::from_millis(10)).await;
 }
 
