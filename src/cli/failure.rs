@@ -125,7 +125,7 @@ impl Failure {
                 },
                 RunError::Restore(error) => match &**error {
                     RestoreError::Release(error) => of_named_etcd(error),
-                    RestoreError::CannotBump(_) => Exit::USAGE,
+                    RestoreError::CannotBump(_) | RestoreError::CannotUseDisk(_) => Exit::USAGE,
                 },
             },
             Self::UpgradePath(error) => match &**error {

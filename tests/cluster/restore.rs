@@ -14,7 +14,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::WatchBody;
 
 use crate::support::orders::reconciled_orders;
-use crate::support::{Output, Until, read_json, restoring, ticketcd};
+use crate::support::{Output, Prerequisite, Until, newest_of_line, read_json, require, restoring, ticketcd};
 
 /// A small sale, to which each test adds its faults.
 const SALE: &str = r#"
@@ -153,4 +153,15 @@ fn a_recovery_that_cannot_work_is_refused_with_advice() {
     ] {
         run(directory.path(), &faults, arguments).expect_code(64).expect_unwrapped(advice);
     }
+}
+
+#[test]
+fn a_restore_of_etcd_3_4_beside_a_fault_of_a_disk_is_refused() {
+    require(Prerequisite::Fuse);
+    let directory = tempfile::tempdir().unwrap();
+    let fault = |(at, inject)| format!("[[fault]]\nat = \"{at}s\"\ninject.{inject}\n");
+    let faults = [(1, "save_snapshot = {}"), (3, "power_loss = { target = \"follower\" }"), (9, "restore = {}")].map(fault).concat();
+    let etcd = newest_of_line(4);
+    let output = run(directory.path(), &faults, &["--etcd", etcd.path.to_str().unwrap()]);
+    output.expect_code(64).expect_unwrapped("use etcd 3.5 or later, or remove those faults");
 }

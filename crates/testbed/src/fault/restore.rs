@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem};
-use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_base::settings::units::{ReleaseLine, Span, Target};
 use ticketcd_history::fault::{
     ActionFailure, ActionOutcome, ActionResult, FaultAction, FaultEffect, ProcessAction, ProcessOperation, RecoveryStep,
 };
@@ -150,6 +150,8 @@ pub enum RestoreError {
     Release(#[from] ReleaseError),
     #[error("the restore tool of etcd {0} cannot bump the revision; use the newest patch release, or remove `bump_revision`")]
     CannotBump(Version),
+    #[error("etcd {0} cannot be restored onto the disks that faults of storage need; use etcd 3.5 or later, or remove those faults")]
+    CannotUseDisk(Version),
 }
 
 /// Finds or installs the `etcdutl` that the restores of a plan need, so that this does not happen while the cluster is down. It blocks.
@@ -161,6 +163,10 @@ pub fn prepare_restores(plan: &Plan, cluster: &Cluster) -> Result<(), RestoreErr
     let Some(bump) = plan.faults.iter().filter_map(bump).max() else { return Ok(()) };
     for name in cluster.etcd.iter().flat_map(PerMember::named) {
         let etcd = release::resolve(Some(name))?;
+        // The tool of etcd 3.4 insists on creating the data directory, and a disk is mounted there already.
+        if plan.shapes_disks() && etcd.version.line() < ReleaseLine::new(3, 5) {
+            return Err(RestoreError::CannotUseDisk(etcd.version));
+        }
         if !Etcdutl::of(&etcd)?.can_bump() && bump > 0 {
             return Err(RestoreError::CannotBump(etcd.version));
         }

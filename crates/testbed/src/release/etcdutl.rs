@@ -35,7 +35,7 @@ pub struct RestoredMember {
     pub peer_url: String,
     /// `--initial-cluster`
     pub cluster: String,
-    /// `--data-dir`, which must not exist yet.
+    /// `--data-dir`, which must be empty. For etcd 3.4, it must not exist yet.
     pub data_directory: PathBuf,
 }
 
