@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::time::{Duration, Instant};
 
 use ticketcd_base::settings::streams::stream;
@@ -80,6 +80,32 @@ fn a_sync_that_has_begun_does_not_count_once_the_disk_is_off() {
     assert!(sync.join().unwrap().is_err());
     assert_eq!(disk.lose_unsynced(NameOrder::Journaled, true, &mut stream(1, "test", 0)).unwrap().bytes, 9);
     assert_eq!(fs::read(path.join("log")).unwrap(), b"");
+}
+
+#[test]
+fn a_wiped_disk_is_empty_for_good_and_the_wipe_needs_no_mount() {
+    require(Prerequisite::Fuse);
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("data");
+    let storage = directory.path().join("storage");
+    let disk = Disk::mount(&path, &storage).unwrap();
+    let write_database = |content: &str| {
+        fs::create_dir(path.join("snap")).unwrap();
+        fs::write(path.join("snap/db"), content).unwrap();
+        fs::metadata(path.join("snap/db")).unwrap().ino()
+    };
+    let old = write_database("old");
+    disk.wipe().unwrap();
+    assert_ne!(write_database("unsynced"), old, "observers know a file by its number");
+    disk.wipe().unwrap();
+    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, true, &mut stream(1, "test", 0)).unwrap(), Loss::default());
+    assert_eq!(fs::read_dir(&path).unwrap().count(), 0);
+    write_database("new");
+    assert_eq!(fs::read(storage.join("snap/db")).unwrap(), b"new");
+
+    disk.unmount();
+    disk.wipe().unwrap();
+    assert_eq!(fs::read_dir(&storage).unwrap().count(), 0);
 }
 
 /// As etcd uses its old database until it has opened the one that a snapshot replaced it with.

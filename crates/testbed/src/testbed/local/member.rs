@@ -1,7 +1,6 @@
 //! One member: its directory, its flags, and its supervised processes.
 
 use std::fs::{self, OpenOptions};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::Stdio;
@@ -148,12 +147,7 @@ impl MemberRunner for LocalMember {
 
     /// Empties its disk, and has it start as a new member of a cluster of these members.
     fn make_new(&self, members: Vec<(String, String)>) -> Result<(), TestbedError> {
-        let data = self.directory.join(DATA);
-        let removed = match &self.disk {
-            Some(disk) => disk.wipe(|| remove_content(&data)),
-            None => remove_content(&data),
-        };
-        removed.map_err(TestbedError::io(format!("remove {}", data.display())))?;
+        self.wipe()?;
         let mut setting = self.setting.lock();
         (setting.members, setting.joins) = (members, true);
         Ok(())
@@ -168,7 +162,7 @@ impl MemberRunner for LocalMember {
     }
 
     fn database(&self) -> Option<PathBuf> {
-        Some(self.directory.join(DATA).join("member/snap/db"))
+        Some(self.stored_data().join("member/snap/db"))
     }
 
     fn recovery(&self) -> Result<&dyn Recovery, TestbedError> {
@@ -184,13 +178,7 @@ impl Recovery for LocalMember {
     fn restore(&self, snapshot: &Path, bump: u64) -> Result<(), TestbedError> {
         self.setting.lock().members.clone_from(&self.all_members);
         let (etcd, member) = (self.etcd.lock().clone(), self.setting.lock().to_restore(&self.directory));
-        let data = &member.data_directory;
-        let removed = match &self.disk {
-            Some(disk) => disk.wipe(|| remove_content(data)),
-            // The tool of etcd 3.4 rejects even an empty directory.
-            None => fs::remove_dir_all(data),
-        };
-        removed.map_err(TestbedError::io(format!("remove {}", data.display())))?;
+        self.wipe()?;
         Etcdutl::of(&etcd)?.restore(snapshot, &member, bump)?;
         self.disk.iter().for_each(|disk| disk.write_back());
         Ok(())
@@ -210,6 +198,20 @@ impl LocalMember {
     pub(super) fn peer_access(&self) -> Access {
         let socket = || Access { endpoint: Endpoint::Unix(self.directory.join(PEER_SOCKET)), security: Security::default() };
         self.peer_port.as_ref().map_or_else(socket, PeerPort::access)
+    }
+
+    /// Removes its data, if it has any. The directory goes too unless it is a disk, because etcd 3.4 doesn't restore into an empty one.
+    fn wipe(&self) -> Result<(), TestbedError> {
+        let removed = match &self.disk {
+            Some(disk) => disk.wipe(),
+            None => ignore_missing(fs::remove_dir_all(self.stored_data())),
+        };
+        removed.map_err(TestbedError::io(format!("remove {}", self.stored_data().display())))
+    }
+
+    /// Where this process reaches its data, which is never through the mount of a disk.
+    fn stored_data(&self) -> PathBuf {
+        self.disk.as_ref().map_or_else(|| self.directory.join(DATA), |disk| disk.storage().to_owned())
     }
 
     async fn launch(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
@@ -346,15 +348,4 @@ async fn await_end(mut reports: Reports, mut supervisor: Child, tree: ProcessTre
         }
     }
     exit.unwrap_or(if supervised.is_ok() { ProcessExit::WithSupervisor } else { ProcessExit::Unknown })
-}
-
-/// Removes what is in a directory. The directory itself may be a disk.
-fn remove_content(directory: &Path) -> io::Result<()> {
-    // A member that has never started has no directory yet.
-    fs::create_dir_all(directory)?;
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() { fs::remove_dir_all(entry.path()) } else { fs::remove_file(entry.path()) }?;
-    }
-    Ok(())
 }

@@ -8,7 +8,6 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use fuser::{
@@ -23,7 +22,7 @@ use super::{Refusal, Shared, SyncScope};
 use crate::protocol::trigger::{FileKind, TriggerEvent};
 use crate::protocol::{StorageTap, WalTap};
 
-/// How long the kernel may cache names and attributes: not at all, because a power loss changes files without its knowledge.
+/// How long the kernel may cache names and attributes: not at all, because faults change the storage without its knowledge.
 const VALID: Duration = Duration::ZERO;
 
 pub(super) struct Files {
@@ -354,7 +353,7 @@ impl Filesystem for Files {
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let removed = self.remove(parent, name, |path| fs::remove_file(path));
-        if let Some(tap) = self.storage_tap().filter(|_| removed.is_ok() && !self.disk.is_being_wiped.load(Ordering::SeqCst))
+        if let Some(tap) = self.storage_tap().filter(|_| removed.is_ok())
             && let Ok(path) = self.child(parent, name)
         {
             tap.removed(&self.storage.join(path));

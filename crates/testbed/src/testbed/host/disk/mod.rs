@@ -20,7 +20,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -114,8 +114,12 @@ enum SyncScope {
 }
 
 /// A member's disk. It is unmounted when it is dropped.
+///
+/// This process must not use the mount. If it were killed while it served its own request, the asking thread would wait for good, and
+/// neither the process nor the mount would go away. It works on [`Disk::storage`] instead.
 #[derive(Debug)]
 pub struct Disk {
+    storage: PathBuf,
     shared: Arc<Shared>,
     session: Mutex<Option<BackgroundSession>>,
 }
@@ -136,7 +140,6 @@ struct Shared {
     /// How often its user was killed, and how often it was sent any signal.
     kills: AtomicU32,
     signals: AtomicU32,
-    is_being_wiped: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -163,8 +166,7 @@ pub fn is_possible() -> bool {
     *IS_POSSIBLE
 }
 
-/// Mounting includes the handshake with the kernel. It must send the disk no request: if this process were killed while it served its own,
-/// the asking thread would wait for good, and neither the process nor the mount would go away.
+/// Mounting includes the handshake with the kernel, so the trial needs no request.
 fn try_mount(directory: &Path) -> io::Result<()> {
     Disk::mount(&directory.join("data"), &directory.join("storage")).map(drop)
 }
@@ -189,13 +191,17 @@ impl Disk {
             trace: Mutex::default(),
             kills: AtomicU32::new(0),
             signals: AtomicU32::new(0),
-            is_being_wiped: AtomicBool::new(false),
         });
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("ticketcd".to_owned()), MountOption::NoAtime];
         config.n_threads = Some(THREADS);
         let session = fuser::spawn_mount(Files::new(storage, &shared), path, &config)?;
-        Ok(Self { shared, session: Mutex::new(Some(session)) })
+        Ok(Self { storage: storage.to_owned(), shared, session: Mutex::new(Some(session)) })
+    }
+
+    /// The directory that holds its content. Neither faults nor observers see what is done there.
+    pub(crate) fn storage(&self) -> &Path {
+        &self.storage
     }
 
     /// Reports this member's WAL and file operations to an observer from now on. A second one is ignored.
@@ -243,13 +249,12 @@ impl Disk {
         self.shared.cache.lock().write_back();
     }
 
-    /// Turns it into a new disk with `remove_all`: the removals are not recorded as the member's, and no power loss takes them back.
-    pub(crate) fn wipe(&self, remove_all: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        self.shared.is_being_wiped.store(true, Ordering::SeqCst);
-        let removed = remove_all();
-        self.shared.is_being_wiped.store(false, Ordering::SeqCst);
+    /// Turns it into an empty disk, and no power loss takes that back. Nothing may use the disk.
+    pub fn wipe(&self) -> io::Result<()> {
         self.write_back();
-        removed
+        self.shared.names.lock().forget();
+        fs::remove_dir_all(&self.storage)?;
+        DirBuilder::new().mode(0o700).create(&self.storage)
     }
 
     /// From now on no sync completes, not even one that has begun.
