@@ -56,10 +56,11 @@ impl Sale {
     }
 }
 
+/// The unoptimised build can need longer for it than fans wait by default, so these wait longer. The tests are not about speed.
 pub fn first_sale_of_the_readme() -> Ticketcd {
     let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
     let line = readme.lines().find(|line| line.starts_with("ticketcd run sale")).unwrap();
-    ticketcd(&words(line).iter().skip(1).map(String::as_str).collect_vec())
+    ticketcd(&words(line).iter().skip(1).map(String::as_str).collect_vec()).set(&["load.fans.patience=60s"])
 }
 
 #[test]
