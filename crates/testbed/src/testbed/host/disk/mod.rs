@@ -116,7 +116,7 @@ enum SyncScope {
 /// A member's disk. It is unmounted when it is dropped.
 ///
 /// This process must not use the mount. If it were killed while it served its own request, the asking thread would wait for good, and
-/// neither the process nor the mount would go away. It works on [`Disk::storage`] instead.
+/// neither the process nor the mount would go away. It works on the storage instead.
 #[derive(Debug)]
 pub struct Disk {
     storage: PathBuf,
