@@ -109,6 +109,10 @@ impl Cluster {
     async fn keys_below_prefix(&self) -> i64 {
         self.root().await.get(PREFIX, Some(GetOptions::new().with_prefix().with_count_only())).await.unwrap().count()
     }
+
+    async fn await_sales(&self) {
+        eventually_within(PATIENCE, "the run sells", async || self.keys_below_prefix().await >= 210).await;
+    }
 }
 
 /// Does what the owner's commands ask for: each leaves a file `DIR/VERB-MEMBER`.
@@ -253,7 +257,7 @@ async fn tokens_that_expire_or_are_revoked_during_a_run_are_renewed_and_nothing_
     let cluster = Cluster::start(None, "root", &["--auth-token-ttl=1", "--bcrypt-cost=4"]).await;
     fs::write(cluster.directory.path().join("shared.toml"), SCENARIO).unwrap();
     let revoking = async {
-        eventually_within(PATIENCE, "the run sells", async || cluster.keys_below_prefix().await >= 210).await;
+        cluster.await_sales().await;
         // A new password revokes the tokens of its user, even if it is the old one.
         for _ in 0..3 {
             cluster.root().await.user_change_password(USER, PASSWORD).await.unwrap();
@@ -282,7 +286,7 @@ async fn a_quota_that_others_reach_during_a_run_ends_it_with_the_reason() {
         assert!(fill(number).await);
     }
     let filling = async {
-        eventually_within(PATIENCE, "the run sells", async || cluster.keys_below_prefix().await >= 210).await;
+        cluster.await_sales().await;
         let mut number = BEFORE;
         while fill(number).await {
             number += 1;
