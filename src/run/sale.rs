@@ -11,8 +11,7 @@ use ticketcd_client::record::{Reader, RunState};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect, FaultTarget, InstanceOperation, InstanceRole};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
-use ticketcd_judge::shop::changes::{ShopChange, ShopChanges};
-use ticketcd_model::records::Purchase;
+use ticketcd_judge::shop::changes::ShopChanges;
 use ticketcd_testbed::fault::{Healing, Injection, Instances, OnInstances, Pending, Plan};
 
 use crate::scenario::{HOLD_MAX, Scenario};
@@ -63,13 +62,7 @@ impl TicketCounter {
 
 impl Reader for TicketCounter {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
-        let tickets = |purchases: &[Purchase]| {
-            purchases.iter().flat_map(|purchase| &purchase.tickets).map(|line| line.quantity).fold(0, i64::saturating_add)
-        };
-        let changes = self.changes.observe(event).map(|(revision, _, change)| match change {
-            ShopChange::Purchases { added, removed, .. } => (revision, tickets(&added).saturating_sub(tickets(&removed))),
-            _ => (revision, 0),
-        });
+        let changes = self.changes.observe(event).map(|(revision, _, change)| (revision, change.tickets_sold()));
         // A batch changes many keys, and must count all at once.
         if let Some((revision, tickets)) = changes.reduce(|(_, sum), (revision, tickets)| (revision, sum.saturating_add(tickets))) {
             self.gate.store(revision, tickets);

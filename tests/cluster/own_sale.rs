@@ -10,6 +10,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 
 use crate::fixtures::hooked::HookedCluster;
+use crate::sale::revisions_shown_at;
 use crate::support::manual::{pages, words};
 use crate::support::{Ticketcd, Until, etcd_binary, read_json, ticketcd};
 
@@ -17,18 +18,19 @@ fn command(words: &[String]) -> Ticketcd {
     ticketcd(&words.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// How many seats the collectors had seen sold at each of the moments that `moment` finds.
+/// How many seats were sold at each of the moments that `moment` finds.
 fn seats_sold_at(run: &Path, moment: impl Fn(&Event) -> Option<u64>) -> Vec<usize> {
     let events: Vec<Event> = HistoryReader::open(&RunDir::new(run).history()).unwrap().map(Result::unwrap).collect();
-    let sold_by = |until: u64| {
+    let sold_by = |revision: i64| {
         let batches = events.iter().filter_map(|event| match event {
-            Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(changes), .. }) if *at <= until => Some(changes),
+            Event::WatchBatch(WatchBatch { body: WatchBody::Events(changes), .. }) => Some(changes),
             _ => None,
         });
-        let keys = batches.flat_map(|changes| changes.iter()).map(|change| change.kv.key.to_text());
-        keys.filter(|key| key.starts_with("seat:")).collect::<BTreeSet<_>>().len()
+        let changes = batches.flat_map(|changes| changes.iter()).filter(|change| change.kv.mod_revision <= revision);
+        changes.map(|change| change.kv.key.to_text()).filter(|key| key.starts_with("seat:")).collect::<BTreeSet<_>>().len()
     };
-    events.iter().filter_map(moment).map(sold_by).collect()
+    let moments: Vec<u64> = events.iter().filter_map(moment).collect();
+    revisions_shown_at(run, &moments).into_iter().map(sold_by).collect()
 }
 
 #[test]
@@ -43,7 +45,7 @@ fn faults_come_at_their_shares_although_the_crowd_is_larger_than_the_hall() {
         Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => Some(*at),
         _ => None,
     });
-    // A collector can hear of the last sales later than their buyers do, so the result's own count sets the lower bounds.
+    // The last sales before a fault can end while it is put in place, so the result's own count sets the lower bounds.
     assert!(matches!(sold[..], [..=60, ..=160]), "{sold:?}");
     let result = read_json(&out.path().join("result.json"));
     let reported: Vec<u64> = result["faults"].as_array().unwrap().iter().map(|fault| fault["tickets_sold"].as_u64().unwrap()).collect();

@@ -5,12 +5,13 @@ use std::path::Path;
 
 use itertools::Itertools as _;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::CallOutcome;
+use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::request::{Request, TxnOp};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
+use ticketcd_history::{Nanos, Revision};
 use ticketcd_model::records::{Ticket, parse};
 
 use crate::support::orders::reconciled_orders;
@@ -28,6 +29,18 @@ fn events(run: &Path) -> impl Iterator<Item = Event> {
     HistoryReader::open(&RunDir::new(run).history()).unwrap().map(Result::unwrap)
 }
 
+/// The latest revision that had been shown at each of these moments. The collectors can be seconds behind, so responses count too.
+pub fn revisions_shown_at(run: &Path, moments: &[Nanos]) -> Vec<Revision> {
+    let shown = events(run).filter_map(|event| match event {
+        Event::Return(Return { done, outcome: CallOutcome::Ok(response), .. }) => Some((done, response.revision)),
+        Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(events), .. }) => Some((at, events.last()?.kv.mod_revision)),
+        _ => None,
+    });
+    let shown = shown.collect_vec();
+    let latest = |moment: &Nanos| shown.iter().filter(|(at, _)| at <= moment).map(|(_, revision)| *revision).max().unwrap_or(0);
+    moments.iter().map(latest).collect()
+}
+
 /// The open orders and the tickets left when each fault began, and the tickets left in the end. The shop has one ticket type.
 fn at_faults(run: &Path) -> (Vec<(usize, i64)>, i64) {
     let (mut orders, mut stock, mut faults) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
@@ -36,18 +49,19 @@ fn at_faults(run: &Path) -> (Vec<(usize, i64)>, i64) {
             Event::OrderPlaced(placed) => drop(orders.insert(placed.order, placed.sent..u64::MAX)),
             Event::OrderClosed(closed) => orders.get_mut(&closed.order).unwrap().end = closed.done,
             Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => faults.push(at),
-            Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(events), .. }) => {
+            Event::WatchBatch(WatchBatch { body: WatchBody::Events(events), .. }) => {
                 for event in events {
                     if let Ok(ticket) = parse::<Ticket>(event.kv.value.as_bytes()) {
-                        stock.entry(event.kv.mod_revision).or_insert((at, ticket.current_quantity));
+                        stock.insert(event.kv.mod_revision, ticket.current_quantity);
                     }
                 }
             }
             _ => {}
         }
     }
-    let left = |when| stock.values().rfind(|(at, _)| *at <= when).unwrap().1;
-    (faults.into_iter().map(|at| (orders.values().filter(|open| open.contains(&at)).count(), left(at))).collect(), left(u64::MAX))
+    let left = |revision: Revision| *stock.range(..=revision).next_back().unwrap().1;
+    let open_orders = faults.iter().map(|at| orders.values().filter(|open| open.contains(at)).count());
+    (open_orders.zip(revisions_shown_at(run, &faults).into_iter().map(left)).collect(), left(Revision::MAX))
 }
 
 #[test]
@@ -94,7 +108,6 @@ impl SeatSale {
     fn of(run: &Path) -> Self {
         let (mut transactions, mut seats, mut faults) = (HashMap::new(), BTreeMap::new(), Vec::new());
         let (mut unanswered, mut resent, mut orders) = (HashSet::new(), 0, HashMap::new());
-        let mut revisions = Vec::new();
         for event in HistoryReader::open(&RunDir::new(run).history()).unwrap() {
             match event.unwrap() {
                 Event::Invoke(invoke) if !invoke.orders.is_empty() => {
@@ -109,10 +122,7 @@ impl SeatSale {
                     resent += usize::from(unanswered.contains(&order) && !returned.retried);
                     transactions.get_mut(&returned.id).unwrap().0.end = returned.done;
                     match returned.outcome {
-                        CallOutcome::Ok(response) => {
-                            unanswered.remove(&order);
-                            revisions.push((returned.done, response.revision));
-                        }
+                        CallOutcome::Ok(_) => drop(unanswered.remove(&order)),
                         CallOutcome::Unknown { .. } => drop(unanswered.insert(order)),
                         CallOutcome::Refused { .. } => drop(transactions.remove(&returned.id)),
                     }
@@ -127,13 +137,8 @@ impl SeatSale {
             }
         }
         let in_flight = |at| transactions.values().filter(|(open, ..)| open.contains(&at)).count();
-        // The collectors can be seconds behind, so a seat also counts as sold once any response has shown its revision or a later one.
-        revisions.extend(seats.iter().map(|((revision, _), at)| (*at, *revision)));
-        let sold_by = |at| {
-            let reached = revisions.iter().filter(|(shown, _)| *shown <= at).map(|(_, revision)| revision).max();
-            seats.keys().filter(|(revision, _)| Some(revision) <= reached).count()
-        };
-        let at_faults = faults.into_iter().map(|at| (in_flight(at), sold_by(at))).collect();
+        let sold_by = |shown: Revision| seats.keys().filter(|(revision, _)| *revision <= shown).count();
+        let at_faults = faults.iter().copied().map(in_flight).zip(revisions_shown_at(run, &faults).into_iter().map(sold_by)).collect();
         let last_five: HashMap<_, _> = seats.iter().rev().take(5).map(|((_, key), at)| (key.clone(), *at)).collect();
         let for_last_five = transactions.values().filter(|(_, keys, _)| keys.iter().any(|key| last_five.contains_key(key))).count();
         let in_time = transactions.values().filter(|(open, keys, _)| keys.iter().any(|key| last_five.get(key) >= Some(&open.start)));
@@ -158,6 +163,8 @@ mod alone {
         assert!(matches!(at_faults[..], [(2_000.., 1..5_000), (2_000.., 1..5_000), (2_000.., 4_000..5_000)]), "{at_faults:?}");
         assert!(seats.len() == 5_000 && seats.iter().all_unique());
         let result = read_json(&directory.join("result.json"));
+        let reported = result["faults"].as_array().unwrap().iter().map(|fault| fault["tickets_sold"].as_u64().unwrap()).collect_vec();
+        assert!(reported.iter().zip(&at_faults).all(|(reported, (_, sold))| *reported >= *sold as u64), "{reported:?}, {at_faults:?}");
         let counted = |what: &str| find_check(&result, "oversell")["evidence"][format!("{what}_for_last_five_seats")].as_u64().unwrap();
         assert_eq!(counted("transactions"), for_last_five as u64);
         // The winner's response can show a sale before any collector does.

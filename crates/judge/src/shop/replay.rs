@@ -47,6 +47,17 @@ pub enum ShopChange {
     Other,
 }
 
+impl ShopChange {
+    /// The tickets that this adds to the purchase records. A cancellation makes it negative.
+    pub fn tickets_sold(&self) -> i64 {
+        let Self::Purchases { added, removed, .. } = self else { return 0 };
+        let tickets = |purchases: &[Purchase]| {
+            purchases.iter().flat_map(|purchase| &purchase.tickets).map(|line| line.quantity).fold(0, i64::saturating_add)
+        };
+        tickets(added).saturating_sub(tickets(removed))
+    }
+}
+
 /// The fields of an event's record that are checked or reported.
 #[derive(Debug, PartialEq)]
 pub struct EventState {

@@ -72,6 +72,7 @@ pub(crate) mod sale_states;
 pub mod series;
 pub mod settling;
 pub mod short_pauses;
+pub(crate) mod sold_by_then;
 pub(crate) mod space_alarm;
 pub(crate) mod spans;
 pub(crate) mod spool;

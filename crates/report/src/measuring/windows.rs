@@ -490,6 +490,21 @@ impl FaultHistory {
         !self.actions.is_empty() && self.actions.iter().all(is_of_sort)
     }
 
+    /// Raises the count of sold tickets that was recorded with it, wherever that is given.
+    pub(crate) fn raise_tickets_sold(&mut self, recounted: u64) {
+        let Some(effect) = self.effects.iter_mut().find(|effect| matches!(effect, FaultEffect::SaleReached { .. })) else { return };
+        let described = &mut self.described;
+        let recorded = effect.in_words();
+        if let FaultEffect::SaleReached { sold, .. } = effect {
+            *sold = recounted.max(*sold);
+            described.tickets_sold = Some(*sold);
+        }
+        let events = described.events.iter_mut().map(|event| &mut event.text);
+        for text in events.chain(&mut described.effects).chain(&mut described.sale_point).filter(|text| **text == recorded) {
+            *text = effect.in_words();
+        }
+    }
+
     fn observe(&mut self, at: Nanos, at_seconds: f64, stage: &FaultStage) {
         let described = &mut self.described;
         let mut add_event = |text: &str| described.events.push(FaultEventResult { at_seconds, text: text.to_owned() });

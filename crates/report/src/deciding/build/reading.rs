@@ -27,7 +27,9 @@ use crate::measuring::member_outages::MemberOutages;
 use crate::measuring::order_book::{OrderBook, Orders};
 use crate::measuring::sale_points::SalePoints;
 use crate::measuring::settling::Settling;
+use crate::measuring::sold_by_then::SoldByThen;
 use crate::measuring::statistics::{LoadModel, Statistics};
+use crate::measuring::windows::FaultHistory;
 
 /// Everything that was gathered from the history.
 pub(super) struct Reading {
@@ -123,7 +125,8 @@ fn empty_statistics(run: &Run<'_>) -> Statistics {
     statistics
 }
 
-/// Reads the history once. It is read again only after a restore, to follow the fans of a crowd, and to explain the anomalies of a sale.
+/// Reads the history once. It is read again only after a restore, to follow the fans of a crowd, to count the tickets sold before
+/// each fault, and to explain the anomalies of a sale.
 pub(super) fn read(run: &Run<'_>) -> Result<Reading, ReportError> {
     let mut observers = Observers::new(run);
     let program_terms = run.terms().map(|terms| terms.program.clone()).unwrap_or_default();
@@ -150,6 +153,10 @@ pub(super) fn read(run: &Run<'_>) -> Result<Reading, ReportError> {
     let buyer_names = buyer_names.finish();
     let findings = retell_anomalies(run, judgement.findings, &buyer_names)?;
     let orders_of_fans = follow_fans(run, &restores)?;
+    // After a restore, a revision no longer tells how far the sale has come.
+    if restores.is_empty() {
+        recount_sales_before(&mut observers.statistics.timeline.faults, run)?;
+    }
 
     let record = Record {
         is_partial: !judgement.complete || judgement.missing_revisions > 0,
@@ -210,6 +217,14 @@ fn follow_fans(run: &Run<'_>, restores: &[RecordedRestore]) -> Result<Option<Ord
     let mut book = OrderBook::new(&run.info, restores);
     read_again(run.directory, &mut |events| book.observe(events))?;
     Ok(Some(book.finish()))
+}
+
+fn recount_sales_before(faults: &mut [FaultHistory], run: &Run<'_>) -> Result<(), HistoryError> {
+    if let Some(mut sold) = SoldByThen::new(&run.info, faults) {
+        read_again(run.directory, &mut |events| events.iter().for_each(|event| sold.observe(event)))?;
+        sold.finish();
+    }
+    Ok(())
 }
 
 /// Explains the anomalies of a sale in terms of its tickets and orders.
