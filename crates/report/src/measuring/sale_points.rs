@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::hash::BuildHasher as _;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
-use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::annotation::{NO_REVISION, OrderOutcome, Purpose};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Put, Request, TxnOp};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::watch::{WatchBatch, WatchBody};
-use ticketcd_history::{Blob, Nanos};
+use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::core::verdict::{Finding, TicketSales};
 use ticketcd_judge::etcd::authorship::{ATTEMPTS_WITHOUT_RESPONSE, RESOLVED_ATTEMPTS};
@@ -45,6 +45,8 @@ pub(crate) struct SalePoints {
     has_unanswered_write: bool,
     /// When the last write ended.
     last_attempt: Nanos,
+    /// The latest revision that a purchase is known to have written, and when its response came.
+    last_write: (Revision, Nanos),
     /// When the last order began that was refused as sold out. For a program, any successful read counts.
     last_refusal: Nanos,
 }
@@ -135,7 +137,10 @@ impl SalePoints {
         if invoke.request.may_write() {
             self.last_attempt = self.last_attempt.max(returned.done);
             match &returned.outcome {
-                CallOutcome::Ok(response) if response.wrote() => self.states.sold(returned.done),
+                CallOutcome::Ok(response) if response.wrote() => {
+                    self.states.sold(returned.done);
+                    self.last_write = self.last_write.max((response.revision, returned.done));
+                }
                 CallOutcome::Unknown { .. } => self.has_unanswered_write = true,
                 _ => {}
             }
@@ -175,7 +180,11 @@ impl SalePoints {
         if sales.sold == 0 {
             return;
         }
-        let Some(last_sale) = sales.curve.last().map(|point| point.at) else { return };
+        let Some(last) = sales.curve.last() else { return };
+        // The collectors can deliver the last sale seconds after its response. A web shop's sales have no revision to tell that by.
+        let (written, responded) = self.last_write;
+        let is_acknowledged = last.revision != NO_REVISION && written >= last.revision;
+        let last_sale = if is_acknowledged { last.at.min(responded) } else { last.at };
         let is_sold_out = sales.sold >= sales.stock;
         for fault in &mut timeline.faults {
             fault.is_after_sale = match fault.from {
@@ -226,4 +235,38 @@ impl SalePoints {
 fn is_of_purchase(invoke: &Invoke, has_planned_requests: bool) -> bool {
     let is_by_buyer = if has_planned_requests { invoke.purpose == Purpose::Purchase } else { Origin::of(invoke.purpose) == Origin::Load };
     is_by_buyer && matches!(invoke.request, Request::Range(_) | Request::Txn(_) | Request::Put(_))
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_history::MemberIndex;
+    use ticketcd_judge::checks::online_checks;
+    use ticketcd_judge::core::engine::Judge;
+    use ticketcd_synth::testing::{RequestOutcome, Shape, Simulation};
+
+    use super::*;
+
+    #[test]
+    fn a_fault_after_the_last_sale_is_late_although_no_collector_had_delivered_that_sale() {
+        let mut shop = Simulation::new(&Shape { events: 1, kinds: vec!["pink".to_owned()], stock: 2, ..Shape::default() });
+        for buyer in 1..=2 {
+            shop.buy(buyer, &format!("u{buyer}"), "e1", &[("pink", 1)], RequestOutcome::Responded);
+            let fault = shop.inject("pause", MemberIndex(1));
+            shop.heal(fault, MemberIndex(1));
+        }
+        let mut record = shop.cut();
+        let mut judge = Judge::new(&record.info, online_checks(&record.info));
+        let mut statistics = Statistics::default();
+        let mut points = SalePoints::new(&record.info);
+        for event in &mut record.events {
+            if let Event::WatchBatch(batch) = event {
+                batch.at += 60_000_000_000;
+            }
+            judge.observe(event);
+            let step = statistics.observe_and_pair(event);
+            points.observe(event, step.as_ref(), &statistics.calls);
+        }
+        points.mark_late_faults(&judge.sales().unwrap(), &mut statistics.timeline);
+        assert_eq!(statistics.timeline.faults.iter().map(|fault| fault.is_after_sale).collect::<Vec<_>>(), [false, true]);
+    }
 }

@@ -8,22 +8,36 @@ use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Nanos, Revision};
-use ticketcd_judge::shop::changes::ShopChanges;
+use ticketcd_judge::shop::changes::{ShopChange, ShopChanges};
 
 use crate::measuring::windows::FaultHistory;
 
 pub(crate) struct SoldByThen<'run> {
     changes: ShopChanges,
     faults: Vec<BegunFault<'run>>,
-    /// The tickets that each revision sold, net of cancellations.
-    sales: Vec<(Revision, i64)>,
+    sales: Vec<Sale>,
+}
+
+/// A change of the purchase records.
+struct Sale {
+    revision: Revision,
+    /// When the first collector delivered it.
+    delivered: Nanos,
+    /// Negative for a cancellation.
+    tickets: i64,
+}
+
+impl Sale {
+    fn of((revision, delivered, change): (Revision, Nanos, ShopChange)) -> Option<Self> {
+        Some(Self { revision, delivered, tickets: change.tickets_sold() }).filter(|sale| sale.tickets != 0)
+    }
 }
 
 /// A fault that waited for the sale.
 struct BegunFault<'run> {
     history: &'run mut FaultHistory,
     began: Nanos,
-    /// The latest revision that a response or a collector had shown by then.
+    /// The latest revision that a response had shown by then.
     revision: Revision,
 }
 
@@ -36,28 +50,20 @@ impl<'run> SoldByThen<'run> {
     }
 
     pub(crate) fn observe(&mut self, event: &Event) {
-        let mut show = |revision: Revision, at: Nanos| {
-            for fault in self.faults.iter_mut().filter(|fault| at <= fault.began) {
-                fault.revision = fault.revision.max(revision);
-            }
-        };
         if let Event::Return(Return { outcome: CallOutcome::Ok(response), done, .. }) = event {
-            show(response.revision, *done);
-        }
-        for (revision, at, change) in self.changes.observe(event) {
-            let tickets = change.tickets_sold();
-            if tickets != 0 {
-                show(revision, at);
-                self.sales.push((revision, tickets));
+            for fault in self.faults.iter_mut().filter(|fault| *done <= fault.began) {
+                fault.revision = fault.revision.max(response.revision);
             }
         }
+        self.sales.extend(self.changes.observe(event).filter_map(Sale::of));
     }
 
     /// The recorded count was taken a little later, when the fault was in place. It stays if it is the higher one.
-    pub(crate) fn finish(self) {
+    pub(crate) fn finish(mut self) {
+        self.sales.extend(self.changes.finish().filter_map(Sale::of));
         for fault in self.faults {
-            let before = self.sales.iter().filter(|(revision, _)| *revision <= fault.revision);
-            let sold = before.map(|(_, tickets)| *tickets).fold(0, i64::saturating_add);
+            let before = self.sales.iter().filter(|sale| sale.revision <= fault.revision || sale.delivered <= fault.began);
+            let sold = before.map(|sale| sale.tickets).fold(0, i64::saturating_add);
             fault.history.raise_tickets_sold(sold.max(0).unsigned_abs());
         }
     }
