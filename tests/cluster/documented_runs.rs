@@ -402,8 +402,11 @@ fn questions() -> Vec<(String, String)> {
 /// The words of a text that are the same on every machine: no figures or units, and nothing that depends on how close two figures are.
 fn wording(text: &str) -> Vec<&str> {
     const VARYING: [&str; 14] = ["ms", "s", "met", "at", "least", "lower", "higher", "than", "times", "as", "much", "more", "the", "of"];
+    // The table of faults gains a column after a slow recovery, and then shortens "requests in flight". Shed operations add one too.
+    const IN_SOME_TABLES: [&str; 3] = ["recovery", "requests", "shed"];
     let words = text.split(|letter: char| letter.is_whitespace() || "(),.:;".contains(letter));
-    words.filter(|word| word.starts_with(char::is_alphabetic) && !word.contains(char::is_numeric) && !VARYING.contains(word)).collect()
+    let words = words.filter(|word| word.starts_with(char::is_alphabetic) && !word.contains(char::is_numeric));
+    words.filter(|word| !VARYING.contains(word) && !IN_SOME_TABLES.contains(word)).collect()
 }
 
 #[test]
@@ -423,7 +426,7 @@ fn every_question_of_the_benchmarking_guide_is_answered_as_shown() {
         cluster.iter_mut().for_each(|(cluster, _)| cluster.interrupt());
         let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         assert!(output.status.code().is_some_and(|code| allowed(&command).contains(&code)), "`{command}`:\n{stdout}\n{stderr}");
-        // The rows of a table and the end of a sentence depend on what was measured, but a heading or a first line does not.
+        // The rows of a table and the end of a sentence depend on what was measured, but most of a heading or a first line does not.
         let printed = wording(&stdout);
         let mut lines = sample.lines().map(|line| wording(line.split(". ").next().unwrap())).filter(|words| words.len() >= 4);
         let is_shown = lines.any(|expected| printed.windows(expected.len()).any(|words| words == expected));
