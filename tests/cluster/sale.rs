@@ -231,7 +231,8 @@ mod alone {
     #[ignore = "extended"]
     fn four_drivers_sell_each_seat_once_and_every_fault_meets_the_sale() {
         let out = tempfile::tempdir().unwrap();
-        run("concert --drivers 4", out.path()).expect_code(0).expect_unwrapped("5,000 of 5,000 sold");
+        let output = command("concert --drivers 4", out.path()).env("TICKETCD_TIME_SCALE", "").run();
+        output.expect_code(0).expect_unwrapped("5,000 of 5,000 sold");
         let SeatSale { at_faults, seats, .. } = SeatSale::of(out.path());
         assert!(matches!(at_faults[..], [(1.., 1..5_000), (1.., 1..5_000), (1.., 1..5_000)]), "{at_faults:?}");
         assert!(seats.len() == 5_000 && seats.iter().all_unique());
