@@ -152,11 +152,7 @@ pub(super) fn read(run: &Run<'_>) -> Result<Reading, ReportError> {
     }
     let buyer_names = buyer_names.finish();
     let findings = retell_anomalies(run, judgement.findings, &buyer_names)?;
-    let orders_of_fans = follow_fans(run, &restores)?;
-    // After a restore, a revision no longer tells how far the sale has come.
-    if restores.is_empty() {
-        recount_sales_before(&mut observers.statistics.timeline.faults, run)?;
-    }
+    let orders_of_fans = follow_sale(run, &restores, &mut observers.statistics.timeline.faults)?;
 
     let record = Record {
         is_partial: !judgement.complete || judgement.missing_revisions > 0,
@@ -209,22 +205,27 @@ fn count_losses(run: &Run<'_>, restores: &[RecordedRestore]) -> Result<Vec<Loss>
     Ok(losses.finish())
 }
 
-/// Joins the orders of a crowd with the purchase records that survived every restore.
-fn follow_fans(run: &Run<'_>, restores: &[RecordedRestore]) -> Result<Option<Orders>, HistoryError> {
-    if run.info.crowd.is_none() {
+/// Counts the tickets that were sold before each fault, and returns the orders of a crowd, joined with the purchase records that survived
+/// every restore. Both share one pass over the history.
+fn follow_sale(run: &Run<'_>, restores: &[RecordedRestore], faults: &mut [FaultHistory]) -> Result<Option<Orders>, HistoryError> {
+    let mut book = run.info.crowd.is_some().then(|| OrderBook::new(&run.info, restores));
+    // After a restore, a revision no longer tells how far the sale has come.
+    let mut sold = SoldByThen::new(&run.info, faults).filter(|_| restores.is_empty());
+    if book.is_none() && sold.is_none() {
         return Ok(None);
     }
-    let mut book = OrderBook::new(&run.info, restores);
-    read_again(run.directory, &mut |events| book.observe(events))?;
-    Ok(Some(book.finish()))
-}
-
-fn recount_sales_before(faults: &mut [FaultHistory], run: &Run<'_>) -> Result<(), HistoryError> {
-    if let Some(mut sold) = SoldByThen::new(&run.info, faults) {
-        read_again(run.directory, &mut |events| events.iter().for_each(|event| sold.observe(event)))?;
+    read_again(run.directory, &mut |events| {
+        if let Some(book) = &mut book {
+            book.observe(events);
+        }
+        if let Some(sold) = &mut sold {
+            events.iter().for_each(|event| sold.observe(event));
+        }
+    })?;
+    if let Some(sold) = sold {
         sold.finish();
     }
-    Ok(())
+    Ok(book.map(OrderBook::finish))
 }
 
 /// Explains the anomalies of a sale in terms of its tickets and orders.
