@@ -403,10 +403,13 @@ fn questions() -> Vec<(String, String)> {
 fn wording(text: &str) -> Vec<&str> {
     const VARYING: [&str; 14] = ["ms", "s", "met", "at", "least", "lower", "higher", "than", "times", "as", "much", "more", "the", "of"];
     // The table of faults gains a column after a slow recovery, and then shortens "requests in flight". Shed operations add one too.
-    const IN_SOME_TABLES: [&str; 3] = ["recovery", "requests", "shed"];
-    let words = text.split(|letter: char| letter.is_whitespace() || "(),.:;".contains(letter));
-    let words = words.filter(|word| word.starts_with(char::is_alphabetic) && !word.contains(char::is_numeric));
-    words.filter(|word| !VARYING.contains(word) && !IN_SOME_TABLES.contains(word)).collect()
+    const IN_SOME_HEADINGS: [&str; 3] = ["recovery", "requests", "shed"];
+    let words = text.lines().flat_map(|line| {
+        let is_heading_of_faults = line.trim_start().starts_with("Fault ");
+        let words = line.split(|letter: char| letter.is_whitespace() || "(),.:;".contains(letter));
+        words.filter(move |word| !(is_heading_of_faults && IN_SOME_HEADINGS.contains(word)))
+    });
+    words.filter(|word| word.starts_with(char::is_alphabetic) && !word.contains(char::is_numeric) && !VARYING.contains(word)).collect()
 }
 
 #[test]
