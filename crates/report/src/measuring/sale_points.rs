@@ -3,7 +3,7 @@
 //! Unless it is a web shop, a user's program records no orders, so its purchase transactions stand in for them, and its
 //! refusals cannot be seen.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
@@ -45,8 +45,8 @@ pub(crate) struct SalePoints {
     has_unanswered_write: bool,
     /// When the last write ended.
     last_attempt: Nanos,
-    /// The latest revision that a purchase is known to have written, and when its response came.
-    last_write: (Revision, Nanos),
+    /// When a response first showed each revision. Those before the latest acknowledged purchase are dropped.
+    shown: BTreeMap<Revision, Nanos>,
     /// When the last order began that was refused as sold out. For a program, any successful read counts.
     last_refusal: Nanos,
 }
@@ -105,6 +105,10 @@ impl SalePoints {
             _ => {}
         }
         match event {
+            Event::Return(Return { outcome: CallOutcome::Ok(response), done, .. }) => {
+                let first = self.shown.entry(response.revision).or_insert(*done);
+                *first = (*done).min(*first);
+            }
             Event::OrderPlaced(placed) => {
                 self.placed.insert(placed.order.buyer, placed.sent);
                 self.users.begin(placed.order.buyer, (&placed.user, &placed.event));
@@ -139,7 +143,7 @@ impl SalePoints {
             match &returned.outcome {
                 CallOutcome::Ok(response) if response.wrote() => {
                     self.states.sold(returned.done);
-                    self.last_write = self.last_write.max((response.revision, returned.done));
+                    self.shown.extract_if(..response.revision, |_, _| true).for_each(drop);
                 }
                 CallOutcome::Unknown { .. } => self.has_unanswered_write = true,
                 _ => {}
@@ -174,6 +178,11 @@ impl SalePoints {
         }
     }
 
+    /// After a restore, a revision no longer tells how far the sale has come.
+    pub(crate) fn forget_revisions(&mut self) {
+        self.shown.clear();
+    }
+
     /// Marks the faults that came after the last sale, when nothing was left that the buyers wanted. A fault that itself stops the sale
     /// for good is not one of them.
     pub(crate) fn mark_late_faults(&self, sales: &TicketSales, timeline: &mut Timeline) {
@@ -181,10 +190,9 @@ impl SalePoints {
             return;
         }
         let Some(last) = sales.curve.last() else { return };
-        // The collectors can deliver the last sale seconds after its response. A web shop's sales have no revision to tell that by.
-        let (written, responded) = self.last_write;
-        let is_acknowledged = last.revision != NO_REVISION && written >= last.revision;
-        let last_sale = if is_acknowledged { last.at.min(responded) } else { last.at };
+        // The collectors can deliver the last sale seconds after a response has shown its revision. A web shop's sales have no revision.
+        let shown = self.shown.range(last.revision..).filter(|_| last.revision != NO_REVISION);
+        let last_sale = shown.map(|(_, at)| *at).fold(last.at, Nanos::min);
         let is_sold_out = sales.sold >= sales.stock;
         for fault in &mut timeline.faults {
             fault.is_after_sale = match fault.from {
@@ -246,14 +254,19 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_fault_after_the_last_sale_is_late_although_no_collector_had_delivered_that_sale() {
+    /// Whether each of two faults is late. One follows the first of two sales, and one the refusal of a third buyer. The collectors deliver
+    /// nothing until much later.
+    fn late_faults(last_sale: RequestOutcome) -> Vec<bool> {
         let mut shop = Simulation::new(&Shape { events: 1, kinds: vec!["pink".to_owned()], stock: 2, ..Shape::default() });
-        for buyer in 1..=2 {
-            shop.buy(buyer, &format!("u{buyer}"), "e1", &[("pink", 1)], RequestOutcome::Responded);
+        let pause = |shop: &mut Simulation| {
             let fault = shop.inject("pause", MemberIndex(1));
             shop.heal(fault, MemberIndex(1));
-        }
+        };
+        shop.buy(1, "u1", "e1", &[("pink", 1)], RequestOutcome::Responded);
+        pause(&mut shop);
+        shop.buy(2, "u2", "e1", &[("pink", 1)], last_sale);
+        shop.buy(3, "u3", "e1", &[("pink", 1)], RequestOutcome::Responded);
+        pause(&mut shop);
         let mut record = shop.cut();
         let mut judge = Judge::new(&record.info, online_checks(&record.info));
         let mut statistics = Statistics::default();
@@ -267,6 +280,16 @@ mod tests {
             points.observe(event, step.as_ref(), &statistics.calls);
         }
         points.mark_late_faults(&judge.sales().unwrap(), &mut statistics.timeline);
-        assert_eq!(statistics.timeline.faults.iter().map(|fault| fault.is_after_sale).collect::<Vec<_>>(), [false, true]);
+        statistics.timeline.faults.iter().map(|fault| fault.is_after_sale).collect()
+    }
+
+    #[test]
+    fn a_fault_after_the_last_sale_is_late_although_no_collector_had_delivered_that_sale() {
+        assert_eq!(late_faults(RequestOutcome::Responded), [false, true]);
+    }
+
+    #[test]
+    fn a_read_dates_a_last_sale_that_got_no_response() {
+        assert_eq!(late_faults(RequestOutcome::UnknownApplied), [false, true]);
     }
 }

@@ -145,10 +145,11 @@ pub(super) fn read(run: &Run<'_>) -> Result<Reading, ReportError> {
     })?;
 
     let losses = count_losses(run, &restores)?;
-    if let Some(program) = &mut program
-        && !restores.is_empty()
-    {
-        program.follow_restores(run.directory, &restores)?;
+    if !restores.is_empty() {
+        observers.sale_points.forget_revisions();
+        if let Some(program) = &mut program {
+            program.follow_restores(run.directory, &restores)?;
+        }
     }
     let buyer_names = buyer_names.finish();
     let findings = retell_anomalies(run, judgement.findings, &buyer_names)?;
