@@ -19,11 +19,12 @@ use super::kubernetes_flags::KubernetesFlags;
 use super::scenario_flags::ScenarioFlags;
 use super::skip_flag::SkipFlag;
 use super::vary::{Variation, VaryFlags};
-use super::{Failure, offered};
+use super::{Failure, cannot, offered};
 use crate::classroom::secret;
-use crate::live::{Address, Page, Slides, open_for};
+use crate::live::{Address, Page, Slides, open};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Override, Scenario};
+use crate::tasks::OwnThread;
 
 /// The backends that start a cluster. An existing one is named by its endpoints.
 pub(super) const STARTED: [&str; 2] = ["local", "docker"];
@@ -383,7 +384,9 @@ impl LiveFlags {
         let unavailable = |error: std::io::Error| {
             Failure::NotCarriedOut(format!("cannot listen on {listen}: {}. --live=0 picks a free port", io_reason(&error)))
         };
-        let (page, server) = open_for(Address { listen, token }, slides).await.map_err(unavailable)?;
+        // On the main runtime, the requests of a large class would keep its orders from being sent until they time out.
+        let thread = OwnThread::start("live-page").map_err(cannot(Failure::NotCarriedOut, "start a thread"))?;
+        let (page, server) = thread.host(open(Address { listen, token }, slides)).await.map_err(unavailable)?;
         note(format_args!("live: {}", page.url()));
         if let Some(link) = page.students_link() {
             let advice = if listen.ip().is_loopback() { " (this machine only; for phones, use --live=0.0.0.0:8099)" } else { "" };

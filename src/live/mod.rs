@@ -25,5 +25,5 @@ pub use milestones::Sale;
 pub(crate) use owner::check_owner;
 pub use page::{Page, Viewer};
 pub(crate) use sale::LiveSale;
-pub use server::{Address, open, open_for};
+pub use server::{Address, open};
 pub use totals::AuditProgress;

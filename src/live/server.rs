@@ -48,13 +48,8 @@ pub struct Address {
     pub token: Option<String>,
 }
 
-/// Begins to serve a page.
-pub async fn open(address: Address) -> std::io::Result<(Page, JoinHandle<()>)> {
-    open_for(address, None).await
-}
-
-/// The same with the slides of a lesson, and with a link for the students if the lesson has a classroom.
-pub async fn open_for(address: Address, slides: Option<Slides>) -> std::io::Result<(Page, JoinHandle<()>)> {
+/// Begins to serve the dashboard, or the slides of a lesson. A lesson with a classroom also gets a link for the students.
+pub async fn open(address: Address, slides: Option<Slides>) -> std::io::Result<(Page, JoinHandle<()>)> {
     let listener = TcpListener::bind(address.listen).await?;
     let listen = listener.local_addr()?;
     let listener = LimitedListener::new(listener, address.token.is_none());

@@ -9,7 +9,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::capacity::{self, Outcomes};
 use super::context::{start_drivers, start_testbed};
-use super::control_plane::ControlPlane;
 use super::disruptions::DisruptionWatch;
 use super::phases::run_phases;
 use super::plan::{RecordingPart, RunPlan};
@@ -18,7 +17,7 @@ use super::visit::Visit;
 use super::{RunError, generated, interrupt, readers};
 use crate::live::{Progress, Sale};
 use crate::scenario::Scenario;
-use crate::tasks::{blocking, spawn};
+use crate::tasks::{OwnThread, blocking, spawn};
 
 /// Conducts a run, which `resources.interrupted` ends early. Whatever goes wrong on the way is recorded, and makes the run invalid.
 pub(super) async fn conduct(plan: &RunPlan, resources: &Resources, watches_ctrl_c: bool) -> Result<(), RunError> {
@@ -94,9 +93,11 @@ fn watch_ctrl_c(resources: &Resources) -> Result<tokio::task::AbortHandle, RunEr
     watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))
 }
 
-async fn start_control_plane(resources: &Resources) -> Result<ControlPlane, RunError> {
-    let control =
-        ControlPlane::start().map_err(|error| RunError::NotCarriedOut(format!("cannot start a thread: {}", io_reason(&error))))?;
+/// Starts the thread of the members' supervisors, the link proxies, the status polls and the faults. Behind the load, Raft messages would be
+/// delayed, a restarted member could not catch up, faults would outlast their schedule, and healthy members would seem not to respond.
+async fn start_control_plane(resources: &Resources) -> Result<OwnThread, RunError> {
+    let control = OwnThread::start("control-plane")
+        .map_err(|error| RunError::NotCarriedOut(format!("cannot start a thread: {}", io_reason(&error))))?;
     control.host(async { drop(spawn(resources.threads.proxies.clone().follow())) }).await;
     Ok(control)
 }
@@ -105,7 +106,7 @@ async fn start_control_plane(resources: &Resources) -> Result<ControlPlane, RunE
 async fn run_on_testbed(
     plan: &RunPlan,
     resources: &Resources,
-    control: &ControlPlane,
+    control: &OwnThread,
     sink: &Sink,
     links: RecorderLinks,
     visit: &mut Visit<'_>,

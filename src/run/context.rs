@@ -32,12 +32,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::control_plane::ControlPlane;
 use super::host;
 use super::plan::{StartPart, write_info};
 use super::resources::Resources;
 use crate::drivers::{Drivers, Placement};
-use crate::tasks::spawn;
+use crate::tasks::{OwnThread, spawn};
 
 /// How long the members get to elect a leader when the cluster is new, and after everything was healed.
 pub(super) const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
@@ -57,7 +56,7 @@ const FIRST_REVISION: Revision = 1;
 /// A run on a testbed that is up, with everything that observes it. It has no settings: each phase gets its own part of the plan.
 pub(super) struct RunContext<'run> {
     pub(super) resources: &'run Resources,
-    pub(super) control: &'run ControlPlane,
+    pub(super) control: &'run OwnThread,
     pub(super) sink: Sink,
     /// Ends the load early: on Ctrl-C, when a check reports a violation, or when the history cannot be written.
     pub(super) stop: CancellationToken,
@@ -137,7 +136,7 @@ pub(super) async fn start_drivers(
 pub(super) async fn start_testbed<'run>(
     plan: &StartPart<'_>,
     resources: &'run Resources,
-    control: &'run ControlPlane,
+    control: &'run OwnThread,
     sink: Sink,
     drivers: Option<Arc<Drivers>>,
     stop: CancellationToken,
@@ -175,7 +174,7 @@ async fn observe<'run>(
     testbed: Arc<Testbed>,
     plan: &StartPart<'_>,
     resources: &'run Resources,
-    control: &'run ControlPlane,
+    control: &'run OwnThread,
     sink: Sink,
     drivers: Option<Arc<Drivers>>,
     stop: CancellationToken,

@@ -8,7 +8,6 @@ mod capacity;
 mod compressor;
 mod conduct;
 mod context;
-mod control_plane;
 pub mod directory;
 mod disruptions;
 mod drain_and_audit;

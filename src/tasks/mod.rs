@@ -1,12 +1,16 @@
-//! Starts tokio tasks with their types erased.
+//! Starts tokio tasks with their types erased, on the main runtime or on a thread of their own.
 //!
 //! tokio's task machinery is generic, so the compiler generates thousands of lines for every type of future or closure that is spawned.
 //! These functions box the work first, and all callers then share one copy of that code.
+
+mod own_thread;
 
 use std::any::Any;
 use std::pin::Pin;
 
 use tokio::task::{JoinError, JoinHandle};
+
+pub(crate) use self::own_thread::OwnThread;
 
 /// Like [`tokio::spawn`].
 pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
