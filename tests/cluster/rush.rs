@@ -44,7 +44,7 @@ fn transactions_at_faults(run: &Path) -> Vec<u64> {
 fn thousands_of_transactions_meet_every_fault_and_the_summary_fits_one_screen() {
     require(Prerequisite::Fuse);
     let out = tempfile::tempdir().unwrap();
-    let (result, summary) = rush(out.path(), |command| command);
+    let (result, summary) = rush(out.path(), |command| command.env("TICKETCD_TIME_SCALE", ""));
     assert_eq!(result.verdict, RunVerdict::Pass, "{summary}");
 
     let counted = transactions_at_faults(out.path());
